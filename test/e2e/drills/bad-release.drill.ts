@@ -14,6 +14,7 @@ import { readSection } from '../../support/pages.ts'
 import { MINUTE, type Service } from '../../support/system.ts'
 import { openDrill } from './drill.ts'
 import { openShell } from './paste.ts'
+import { createBank } from './provider.ts'
 
 const HOUR = 60 * MINUTE
 const page = await readSection('docs/operate/bad-release.md')
@@ -50,6 +51,7 @@ type Order = {
   readonly cents?: number
   readonly wrongCents?: number
 }
+const savedOrder = ({ body = '' }: SearchedEvent): Order => JSON.parse(body).data
 const orderOf = ({ data }: Event): Order => data as Order
 
 /** Begins two hours before the bad release. The page's times are replaced with those of the drill. */
@@ -427,6 +429,43 @@ it('keeps one copy of a backfill that ran twice, for a consumer that never got t
   expect(runs).toEqual([`send-invoice ${original}`, `book ${backfilled}`])
 })
 
+it('stops the events and timers of the extra items, after an import ran twice under random ids', async () => {
+  const runs: string[] = []
+  const handler = (type: string, name: string) =>
+    on(type, name, (event) => void runs.push(`${name} ${orderOf(event).orderId}`))
+  const incident = await openIncident({
+    shop: { handlers: [handler('order.paid', 'send-invoice')] },
+    mail: { handlers: [handler('order.paid', 'confirm'), handler('order.due', 'remind')] },
+  })
+  const runImport = async (): Promise<string[]> => {
+    const orderIds = Array.from({ length: 8 }, () => incident.clock.id())
+    for (const [cents, orderId] of orderIds.entries()) {
+      await incident.paid(orderId, { cents })
+      await incident.write({ type: 'order.due', timer: orderId, data: { orderId }, deliverAt: incident.to })
+    }
+    await incident.run()
+    return orderIds
+  }
+  await incident.each('pause', 'shop/send-invoice', 'mail/confirm')
+  incident.skipTo(incident.from)
+  const kept = await runImport()
+  const extra = await runImport()
+
+  expect(page).toMatch(/If each run created its own items.*#events-should-not-exist/)
+  await incident.follow('search', { 'order.paid': 'order.paid --type order.due' })
+  await incident.follow('select unwanted', {
+    '.data.currency == "CHF"': `.data.orderId | IN(${JSON.stringify(extra)}[])`,
+  })
+  expect(incident.ids()).toHaveLength(16)
+  await incident.confirm('discard unwanted')
+  await incident.each('resume', 'shop/send-invoice', 'mail/confirm')
+  incident.skipTo(incident.to + 5 * MINUTE)
+  await incident.fireTimers()
+  await incident.run(HOUR)
+
+  expect(runs.sort()).toEqual(kept.flatMap((id) => [`send-invoice ${id}`, `confirm ${id}`, `remind ${id}`]).sort())
+})
+
 it('keeps the queued correction of a dead letter with bad data', async () => {
   const charged: unknown[] = []
   const charge = on('order.paid', 'send-invoice', (event) => {
@@ -663,6 +702,35 @@ it('replays what a handler has skipped, also from a backlog, but nothing that it
   expect(runs.sort()).toEqual([...invoiced, 'free after', 'free before'].sort())
 })
 
+it('replays only the payouts that the bank has not made, after a handler swallowed its 502', async () => {
+  const bank = createBank()
+  const pay = on('order.paid', 'send-invoice', (event, ctx) =>
+    bank.pay(orderOf(event).orderId, 500).then(
+      () => ctx.commit([], { events: [{ source: 'shop', type: 'payment.made', data: event.data }] }),
+      () => {},
+    ),
+  )
+  const incident = await openIncident({ shop: { handlers: [pay, on('payment.made', 'note', () => {})] } })
+  incident.skipTo(incident.from)
+  for (const order of ['a', 'b']) bank.faults.set(order, 'after paying')
+  for (const order of ['c', 'd', 'e']) bank.faults.set(order, 'before paying')
+  for (const order of [...bank.faults.keys(), 'answered']) await incident.paid(order)
+  await incident.run()
+  incident.skipTo(incident.to)
+  bank.faults.clear()
+
+  await incident.follow('search')
+  await incident.follow('select skipped')
+  expect(incident.ids()).toHaveLength(5)
+  expect(page).toMatch(/does not prove that nothing was done.*ask the provider/)
+  const made = incident.events().filter((event) => savedOrder(event).orderId in bank.statement)
+  incident.saveIds(incident.ids().filter((id) => !made.some((event) => event.id === id)))
+  await incident.confirm('replay')
+  await incident.run(HOUR)
+
+  expect(bank.statement).toEqual({ a: 500, b: 500, c: 500, d: 500, e: 500, answered: 500 })
+})
+
 it('replays the skipped events of one transaction in order, although `xargs` splits them', async () => {
   const runs: unknown[] = []
   let isBad = true
@@ -828,6 +896,45 @@ it('charges no wrong amount that the totals have already run, and lets a refund 
   expect(moved).toEqual({ right: [500], wrong: [700], refunded: [900, -300] })
   expect([revenue.books.sum, tax.books.sum]).toEqual([2100, 2100])
   expect((await incident.type('check')).words).not.toMatch(/paused|dead letter|parked|held/)
+})
+
+it('corrects a wrong amount that the bank paid before it answered 502', async () => {
+  const bank = createBank()
+  const booked: Record<string, number> = {}
+  const pay = async (event: Event): Promise<void> => {
+    const { orderId, cents = 0 } = orderOf(event)
+    const paidBefore = event.type === 'order.corrected' ? (bank.statement[orderId] ?? 0) : 0
+    await bank.pay(orderId, cents - paidBefore)
+    booked[orderId] = cents
+  }
+  const handlers = [on(['order.paid', 'order.corrected'], 'send-invoice', pay, { maxAttempts: 1 })]
+  const incident = await openIncident({ shop: { handlers } })
+  incident.skipTo(incident.from)
+  bank.faults.set('unanswered', 'after paying').set('unpaid', 'before paying')
+  for (const order of ['booked', 'unanswered', 'unpaid']) await incident.paid(order, { currency: 'CHF', cents: 2009 })
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  bank.faults.clear()
+
+  await incident.follow('search')
+  await incident.follow('select unwanted')
+  const alone = { '--related': quoted('--unfinished --handler '), ' < ids.txt': ' --yes < ids.txt' }
+  expect((await incident.follow('discard unwanted', alone)).words).toContain(
+    '1 event was already handled by shop/send-invoice',
+  )
+  await incident.each('resume', 'shop/send-invoice')
+  expect([booked, bank.statement]).toEqual([{ booked: 2009 }, { booked: 2009, unanswered: 2009 }])
+
+  expect(page).toMatch(/and with which values.*ask the provider/)
+  for (const event of incident.events()) {
+    const data = { ...savedOrder(event), cents: 200_900, wrongCents: 2009 }
+    await incident.write({ group: event.group, type: 'order.corrected', key: `corrected/${event.id}`, data })
+  }
+  await incident.run(HOUR)
+
+  expect(bank.statement).toEqual({ booked: 200_900, unanswered: 200_900, unpaid: 200_900 })
+  expect(booked).toEqual(bank.statement)
+  expect((await incident.type('check')).words).not.toMatch(/paused|dead letter/)
 })
 
 it('publishes a wrong event again that no handler has run, ahead of the refund that waits for it', async () => {

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { type Handled, type Handler, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
+import { createSweeper } from '../../../src/relay/index.ts'
 import { MINUTE } from '../../support/system.ts'
 import { openDrill } from './drill.ts'
 
@@ -161,4 +162,26 @@ it('after a rollback is undone, `redrive` and `replay --missing` deliver the eve
   await drill.run(MINUTE)
   expect(runs.sort()).toEqual(['send-confirmation during', 'track in-the-table', 'track queued'])
   await drill.expectCalm()
+})
+
+it('a missed timer that was set before `--from` runs once if you replay it by its id', async () => {
+  const { runs, handler } = createHandlers()
+  const drill = await open('send-missed-events', [handler('pay')])
+  const id = await drill.write({ key: 'timer', deliverAt: drill.clock.now() + 180 * MINUTE })
+  drill.skip(185 * MINUTE)
+  const { dynamo: client, outboxTable: tableName } = drill.system
+  const sweep = createSweeper({ client, tableName, routes: drill.routes(), clock: drill.clock })
+  await sweep({}, { getRemainingTimeInMillis: () => MINUTE })
+  await drill.run()
+  drill.release({ handlers: [handler('pay'), handler('send-confirmation')] })
+  await drill.write({ key: 'later' })
+  await drill.run(5 * MINUTE)
+
+  await drill.next('replay --missing')
+  await drill.run(MINUTE)
+  expect(runs.splice(0)).toEqual(['pay timer', 'pay later', 'send-confirmation later'])
+
+  await drill.type(`replay ${id} --handler shop/send-confirmation --missing --yes`)
+  await drill.run(MINUTE)
+  expect(runs).toEqual(['send-confirmation timer'])
 })

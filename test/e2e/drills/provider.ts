@@ -21,3 +21,19 @@ export function createProvider() {
   }
   return provider
 }
+
+/** A bank whose 502 does not say whether it has paid. Only its statement does. */
+export function createBank() {
+  const bank = {
+    /** When it fails for an order. */
+    faults: new Map<string, 'before paying' | 'after paying'>(),
+    /** The cents that it has paid, by order. */
+    statement: {} as Record<string, number>,
+    pay: async (orderId: string, cents: number): Promise<void> => {
+      const fault = bank.faults.get(orderId)
+      if (fault !== 'before paying') bank.statement[orderId] = (bank.statement[orderId] ?? 0) + cents
+      if (fault !== undefined) throw new Error('the bank answered 502')
+    },
+  }
+  return bank
+}
