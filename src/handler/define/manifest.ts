@@ -69,10 +69,8 @@ export function createManifestWriter(declaration: Registry): ManifestWriter {
 
       quietUntil = clock.now() + MANIFEST_EVERY_MS
       const fields = { reason: errorName(error), table: ledger.tableName }
-      logger.warn(
-        'the list of handlers was not stored, so `verify` may not know them; it needs dynamodb:UpdateItem',
-        fields,
-      )
+      const advice = fields.reason.startsWith('AccessDenied') ? '; it needs dynamodb:UpdateItem' : ''
+      logger.warn(`the list of handlers was not stored, so \`verify\` may not know them${advice}`, fields)
     }
   }
 }

@@ -75,11 +75,18 @@ describe('ctx.commit', () => {
       'DynamoDB did not answer the commit. If it was not written, the event is retried later.',
       { reason: 'Error' },
     ],
+    [
+      'OUTCOME_UNKNOWN if DynamoDB refuses a retry',
+      { status: 'unknown', advice: '', cause: Object.assign(new Error(), { name: 'ExpiredTokenException' }) },
+      'OUTCOME_UNKNOWN',
+      'AWS does not accept the credentials (ExpiredTokenException). Renew them, then try again. If it was not written, the event is retried later.',
+      { reason: 'ExpiredTokenException' },
+    ],
   ])('throws %s', async (_, outcome, code, message, details) => {
     const errors: unknown[] = []
     const { invoke } = await given(({ commit }) => commit([]).catch((error) => errors.push(error)), outcome)
     await invoke()
-    expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause } : {}) }])
+    expect(errors).toMatchObject([{ code, message, ...('cause' in outcome ? { cause: outcome.cause } : {}) }])
     expect((errors[0] as { details: object }).details).toEqual(details)
   })
 
