@@ -7,6 +7,12 @@ import type { InvokeOutcome, LocalFunction } from './function.ts'
  * The settings of an event source mapping for a stream, such as `batchSize`, `maxRetries` and `bisect`. The defaults
  * are those of Lambda. With `faults`, a test can drop, repeat or shuffle records.
  * @opaque
+ *
+ * @example
+ * import type { StreamSettings } from 'dynamodb-outbox/testing'
+ *
+ * // Delivers each record twice. Pass it to `aws.startRelay({ queue, mapping })`.
+ * export const mapping: StreamSettings = { faults: (records) => [...records, ...records] }
  */
 export type StreamSettings = {
   /** The maximum number of records per invocation, 1–10,000. Default: 100. */
