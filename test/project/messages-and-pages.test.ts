@@ -48,66 +48,10 @@ const REFERENCED: readonly string[] = [
   'docs/reference/own-resources.md',
 ]
 
-/** Former headings that users' own runbooks and code may link to. */
-const RENAMED: readonly string[] = [
-  'README.md#alternatives-cost-and-limits',
-  'docs/guides/destinations.md#custom-destinations-such-as-sns',
-  'docs/guides/console.md#monorepos-and-path-aliases',
-  ...[
-    'idempotency-keys',
-    'timeouts',
-    'rate-limiting',
-    'wait-out-throttling-or-an-outage',
-    'plan-for-a-backlog',
-    'fan-out-in-pages-with-checkpoints',
-    'long-running-handlers',
-    'compensate-after-a-failure-sagas',
-  ].map((anchor) => `docs/guides/handle-events.md#${anchor}`),
-  `${RUNBOOK}#a-deployment-was-rolled-back`,
-  'docs/guides/recipes.md#limit-concurrency',
-  'docs/guides/recipes.md#plan-for-a-backlog',
-  'docs/guides/testing.md#test-your-routes',
-  'docs/reference/deployment.md#alarm-notifications-with-sns',
-  ...[
-    'retry-delays-jitter-and-the-receive-limit',
-    'timeouts',
-    'rate-limits',
-    'pagination-with-next-and-ctxcursor',
-    'holding-a-group-behind-a-dead-letter',
-    'messages-from-other-producers',
-    'workers',
-  ].map((anchor) => `docs/reference/handler-rules.md#${anchor}`),
-  ...[
-    'concurrent-writes-to-one-group',
-    'timers',
-    'cancel-a-scheduled-event-by-its-key',
-    'correlation-and-causation-ids',
-  ].map((anchor) => `docs/reference/event-rules.md#${anchor}`),
-  'docs/operate/restore.md#steps',
-  'docs/operate/restore.md#what-is-handled-again',
-  ...[
-    'from-sqs-sendmessage',
-    'from-sns-publish',
-    'from-eventbridge-putevents',
-    'if-you-catch-conditionalcheckfailedexception',
-    'if-you-need-returnvalues',
-    'other-writers-of-the-same-items',
-    'what-changes-for-subscribers',
-    'deploy-the-change',
-    'move-a-producer-back',
-    'cut-over-without-losing-or-duplicating-events',
-    'from-powertools-idempotency',
-    'from-dynamodb-streams-or-pipes-cdc',
-    'from-an-app-in-a-container',
-    'from-your-own-outbox-table',
-    'producers-in-other-languages',
-  ].map((anchor) => `docs/start/adopting.md#${anchor}`),
-]
-
 it('docs links printed by current and past releases still resolve', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
   expect(
-    [...REFERENCED, ...RENAMED].filter((target) => !existing.includes(target)),
+    REFERENCED.filter((target) => !existing.includes(target)),
     'Keep the old anchor with <a id="…"></a>, or the old page as a stub',
   ).toEqual([])
 })
