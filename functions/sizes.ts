@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 897_544,
-  sweeper: 892_309,
-  'all-destinations': 1_008_958,
-  verifier: 992_958,
-  relayAboveClients: 63_158,
-  consumerAboveClients: 213_388,
+  relay: 899_238,
+  sweeper: 894_001,
+  'all-destinations': 1_010_648,
+  verifier: 994_132,
+  relayAboveClients: 63_730,
+  consumerAboveClients: 218_431,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
