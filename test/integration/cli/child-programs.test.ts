@@ -25,3 +25,8 @@ it('loads a file that checks whether it is the main module', async () => {
     export const a = ${options('a')}`
   expect(await namesIn('shop.mjs', code)).toEqual(['a'])
 })
+
+it('names the error if the options cannot travel to the CLI as JSON', async () => {
+  const code = `export const a = { name: 'a', handlers: [{ name: 'h', types: ['t'], timeoutSeconds: 5n }] }`
+  await expect(namesIn('shop.mjs', code)).rejects.toThrow(/^[^\n]*serialize a BigInt/)
+})
