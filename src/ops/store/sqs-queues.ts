@@ -48,8 +48,7 @@ export async function receiveFromDlq({ client, deadLetterQueueUrl }: DeadLetterQ
 
 /** Counts all messages in the dead-letter queue, approximately. Undefined if that fails. */
 export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<number | undefined> {
-  const { visible, inFlight, unread } = await readQueueDepth(client, deadLetterQueueUrl)
-  return unread === undefined ? visible + inFlight : undefined
+  return countAllMessages(client, deadLetterQueueUrl).catch(() => undefined)
 }
 
 /** Sends the messages to the main queue in one batch request, and returns those that SQS accepted. */

@@ -1,5 +1,5 @@
 import { valuesOf } from '../one-or-many.ts'
-import { readQueueDepth } from '../store/sqs-queues.ts'
+import { countAllMessages } from '../store/sqs-queues.ts'
 import type { OutboxSystem } from '../system.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 
@@ -24,9 +24,9 @@ export async function readOnlyQueued(
   const queues = new Map(consumers.map(({ queueUrl, name }) => [queueUrl, name]))
 
   const read = async ([queueUrl, consumer]: readonly [string, string]): Promise<OnlyQueued> => {
-    const { visible, inFlight } = await readQueueDepth(system.sqs, queueUrl)
+    const queued = await countAllMessages(system.sqs, queueUrl).catch(() => 0)
     const own = rows.filter((row) => (consumerOf(system, { name: row.handler })?.queueUrl ?? queueUrl) === queueUrl)
-    return { consumer, messages: visible + inFlight - new Set(own.map(({ id }) => id)).size }
+    return { consumer, messages: queued - new Set(own.map(({ id }) => id)).size }
   }
   return (await Promise.all([...queues].map(read))).filter(({ messages }) => messages > 0)
 }

@@ -458,6 +458,14 @@ it('`discard --retrying` reports how many queued messages it could not discard',
   expect(summary).toMatchObject({ done: 2, onlyQueued: [{ consumer: 'c', messages: 18 }] })
 })
 
+it("`discard --retrying` also reports a message that waits for the queue's `DelaySeconds`", async () => {
+  const { shop } = openFanOut()
+  shop.queue.setAttributes({ DelaySeconds: '900' })
+  shop.send('a delayed message')
+  const summary = await discard(shop.system, { select: { all: true }, retrying: true, ...WHY })
+  expect(summary).toMatchObject({ done: 0, onlyQueued: [{ consumer: 'c', messages: 1 }] })
+})
+
 it('the search for follow-up events reports an incomplete result if there are more than its limit', async () => {
   const world = openFanOut()
   const id = await world.start()

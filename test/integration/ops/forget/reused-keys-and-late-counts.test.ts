@@ -170,6 +170,33 @@ describe('while SQS reports a possibly stale message count of 0, `forget`', () =
     expect(await places(shop)).toBeUndefined()
   })
 
+  it.each([true, false])(
+    "warns about a copy that waits for the DLQ's `DelaySeconds` (only copy: %s)",
+    async (withoutLetters) => {
+      const shop = openWiredShop({ withoutLetters })
+      shop.deadLetters.setAttributes({ DelaySeconds: '900' })
+      await shop.order(['k'])
+      for (const call of ['first', 'second']) {
+        shop.skip(5 * MINUTE)
+        expect(await places(shop), call).toContain('dead-letter queue')
+      }
+      shop.skip(10 * MINUTE)
+      expect(await places(shop)).toBeUndefined()
+    },
+  )
+
+  it('warns about a delayed event that no handler takes, although the consumer has run since', async () => {
+    const shop = openWiredShop({ visibilitySeconds: 60, ignore: ['noise'] })
+    shop.queue.setAttributes({ DelaySeconds: '900' })
+    await shop.write({ key: 'earlier', type: 'noise' })
+    await shop.relayPending()
+    shop.skip(10 * MINUTE)
+    await shop.write({ key: 'k', type: 'noise' })
+    await shop.relayPending()
+    await shop.run(6 * MINUTE)
+    expect(await places(shop)).toEqual(['queue'])
+  })
+
   it('reports no remaining data for an event that was sent two minutes ago', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
