@@ -6,8 +6,7 @@ import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'
 import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
-import { gotNoResponse } from '../../outbox/failures/classify-error.ts'
-import { explainRefusedRetry } from '../../outbox/failures/explain-refusal.ts'
+import { gotNoResponse, wasRefused } from '../../outbox/failures/classify-error.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
 
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
@@ -78,8 +77,8 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
     default: {
       const cause = 'cause' in outcome ? outcome.cause : undefined
       const reason = dynamoReason(cause)
-      const what = explainRefusedRetry(cause) ?? `DynamoDB did not answer the commit.${adviceOn(reason)}`
-      const message = `${what} If it was not written, the event is retried later.`
+      const what = wasRefused(cause) ? `refused a retry of the commit (${reason})` : 'did not answer the commit'
+      const message = `DynamoDB ${what}. If it was not written, the event is retried later.${adviceOn(reason)}`
       return new OutboxError('OUTCOME_UNKNOWN', message, {
         details: errorDetailsOf(reason, cause, items),
         cause,

@@ -79,6 +79,12 @@ export function gotNoResponse(reason: string): boolean {
   return /Timeout|^(Abort)?Error$/.test(reason)
 }
 
+/** Whether the last request was throttled or rejected, and may succeed later. An earlier one may have been applied. */
+export function wasRefused(error: unknown): boolean {
+  const { kind } = classifyError(error, 0)
+  return kind === 'unavailable' || kind === 'busy'
+}
+
 function statusOf(error: unknown): number | undefined {
   const status = propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')
   return typeof status === 'number' ? status : undefined

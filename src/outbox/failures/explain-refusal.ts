@@ -6,7 +6,7 @@ import { DEV_VARIABLE, localOutboxTable } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 import { watchedTables } from '../local-tables.ts'
-import { classifyError, gotNoResponse } from './classify-error.ts'
+import { classifyError, gotNoResponse, wasRefused } from './classify-error.ts'
 
 type RefusalContext = {
   readonly session: Pick<Session, 'region' | 'probe'>
@@ -164,10 +164,10 @@ function explainCredentials(error: unknown): string | undefined {
  * Names the refusal that ended a call whose earlier request may have been applied. Returns undefined for other errors.
  * That request need not have been lost: the SDK itself retries after a role's token has expired.
  */
-export function explainRefusedRetry(error: unknown): string | undefined {
-  const { kind, name } = classifyError(error, 0)
+function explainRefusedRetry(error: unknown): string | undefined {
+  const { name } = classifyError(error, 0)
   if (isKeyReason(name)) return `DynamoDB refused a retry. ${UNUSABLE_KEY}`
-  if (kind !== 'unavailable' && kind !== 'busy') return undefined
+  if (!wasRefused(error)) return undefined
   return explainCredentials(error) ?? `DynamoDB refused a retry (${name}).`
 }
 

@@ -77,9 +77,13 @@ describe('ctx.commit', () => {
     ],
     [
       'OUTCOME_UNKNOWN if DynamoDB refuses a retry',
-      { status: 'unknown', advice: '', cause: Object.assign(new Error(), { name: 'ExpiredTokenException' }) },
+      {
+        status: 'unknown',
+        advice: '',
+        cause: Object.assign(new Error(), { name: 'ExpiredTokenException', $metadata: { httpStatusCode: 400 } }),
+      },
       'OUTCOME_UNKNOWN',
-      'AWS does not accept the credentials (ExpiredTokenException). Renew them, then try again. If it was not written, the event is retried later.',
+      'DynamoDB refused a retry of the commit (ExpiredTokenException). If it was not written, the event is retried later.',
       { reason: 'ExpiredTokenException' },
     ],
   ])('throws %s', async (_, outcome, code, message, details) => {
