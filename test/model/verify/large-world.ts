@@ -6,6 +6,7 @@ import { RESERVE_SECONDS } from '../../../src/deployment/verifier-pace.ts'
 import { formatSequence } from '../../../src/event/event.ts'
 import { type OutboxSystem, pause, resume, verify } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
+import { createVerifyContext, type VerifyContext } from '../../../src/ops/verify/context.ts'
 import { readWholeState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
 import { runVerifier, type VerifierReport } from '../../../src/ops/verify/verifier.ts'
 import { createScheduler } from '../simulator/scheduler.ts'
@@ -109,6 +110,14 @@ export async function openLargeWorld({ isPaused = false } = {}) {
     },
     resume: () => resume({ ...world.system, clock }, { name: 'c' }),
     verify: (speed: Speed, run = verify) => finish(run(systemAt(speed), { onEstimate: () => true }), HOUR),
+    /** Runs one step of `verify` by itself. */
+    step: <Result>(run: (check: VerifyContext, rows: readonly Item[]) => Promise<Result>): Promise<Result> => {
+      const opening = createVerifyContext(checkSystem('test', systemAt(ON_DEMAND)), {})
+      return finish(
+        opening.then((check) => run(check, rows)),
+        HOUR,
+      )
+    },
     recorded: async (): Promise<string[]> => (await state()).losses.listed.map(({ id }) => id).sort(),
     /** Invokes the verifier until no scan is in progress, and returns all reports. */
     finishScan: async (speed: Speed, run = runVerifier): Promise<VerifierReport[]> => {
