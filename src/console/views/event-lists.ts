@@ -44,7 +44,9 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
 
   const search = async (wanted: string): Promise<readonly EventLine[]> => {
-    const fitsId = (id: string): boolean => (wanted.length < MIN_ID_PART ? id === wanted : contains(id, wanted))
+    // Another system's id can be as short as `17`, and is listed as `<source>/17`.
+    const fitsId = (id: string): boolean =>
+      wanted.length < MIN_ID_PART ? `/${id}`.endsWith(`/${wanted}`) : contains(id, wanted)
     const fits = ({ id, type, source, key, group }: EventLine): boolean =>
       fitsId(id) || [type, source, key, group].some((name) => contains(name, wanted))
     const fitting = events.filter(fits).sort(newestFirst)

@@ -73,7 +73,7 @@ it('a short search prefers names to ids, and a part of an id still finds its eve
   })
   onTestFinished(own.stop)
   const uuid = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
-  const sources = { [uuid]: 'shop', first: 'depot-A9', second: 'depot-5b0e' }
+  const sources = { [uuid]: 'shop', first: 'depot-A9', second: 'depot-5b0e', '5b0': 'partner' }
   for (const [id, source] of Object.entries(sources))
     own.send(JSON.stringify({ specversion: '1.0', id, source, type: 'parcel.lost' }))
   const handled = await own.write({ key: 'c1' })
@@ -83,5 +83,6 @@ it('a short search prefers names to ids, and a part of an id still finds its eve
   expect(await find('a9')).toEqual(['depot-A9/first'])
   expect(await find('c1')).toEqual([handled])
   expect(await find('5b0e')).toEqual([uuid, 'depot-5b0e/second'])
+  expect(await find('5b0')).toEqual(['depot-5b0e/second', 'partner/5b0'])
   for (const part of ['3FA', ' 3f ', '3fa9c1d2', '0d1f6c2e8b74']) expect(await find(part)).toEqual([uuid])
 })
