@@ -131,6 +131,12 @@ function idLines(ids: readonly string[] = []): Block {
   return truncatedList(ids, (first) => first.map((id) => verbatim(`  ${shellQuote(id)}`)))
 }
 
+/** `--handler` names one handler, or a consumer with all of its handlers. */
+function describeHandlers(selected: string | undefined): string {
+  if (selected === undefined) return 'at least one handler'
+  return selected.includes('/') ? selected : `at least one handler of ${selected}`
+}
+
 function describeStop(
   result: StopFanOutResult,
   scope: StopScope,
@@ -159,7 +165,7 @@ function describeStop(
     scope === 'unfinished' && rows > 0 && 'Follow-up events are left alone.',
     followUpWarning(result, isDone),
     handled.length > 0 && [
-      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by ${selected ?? 'at least one handler'}. Discarding does not undo that work, or stop a replay of it that is already queued:`,
+      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by ${describeHandlers(selected)}. Discarding does not undo that work, or stop a replay of it that is already queued:`,
       idLines(handled),
     ],
     isDone &&

@@ -311,6 +311,7 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
 
     expect((await shop.cli(flag, id)).words).toContain('1 event was already handled by at least one handler.')
     expect((await shop.cli(flag, id, '--handler', 'shop/pay')).words).toContain('already handled by shop/pay.')
+    expect((await shop.cli(flag, id, '--handler', 'shop')).words).toContain('by at least one handler of shop.')
   })
 
   it('discards nothing for a source and several keys, which are the ids of other events', async () => {
