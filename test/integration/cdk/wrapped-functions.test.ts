@@ -1,4 +1,5 @@
 import { resolve } from 'node:path'
+import { Aspects } from 'aws-cdk-lib'
 import type { CfnFunction, Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
@@ -44,6 +45,14 @@ it('a stack with a topic and no wrapper keeps the handlers that its deployed cod
 it('a wrapper stays, whether it is added before or after the route to a topic', () => {
   expect(handlersOf({ before: wrap })).toEqual([WRAPPER, 'index.handler', WRAPPER, 'index.handler'])
   expect(handlersOf({ after: wrap })).toEqual([WRAPPER, 'index.relay', WRAPPER, 'index.sweeper'])
+})
+
+it('a wrapper from a property override or an aspect stays', () => {
+  const override: Change = (resource) => resource.addPropertyOverride('Handler', WRAPPER)
+  const aspect: Change = (resource, sender) => Aspects.of(resource).add({ visit: () => wrap(resource, sender) })
+
+  expect(handlersOf({ before: override })).toEqual([WRAPPER, WRAPPER])
+  expect(handlersOf({ before: aspect })).toEqual([WRAPPER, 'index.relay', WRAPPER, 'index.sweeper'])
 })
 
 it("a handler in the user's own code is replaced together with that code", () => {

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import middy from '@middy/core'
-import { context, propagation, trace } from '@opentelemetry/api'
+import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
@@ -81,6 +81,18 @@ it("each handler attempt gets a span in the producer's trace", async () => {
   expect(spans[1]?.parentSpanContext).toMatchObject({ traceId, spanId })
   expect(spans[1]?.links).toMatchObject([{ context: invocation.spanContext() }])
   expect(within).toBe(spans[1]?.spanContext().spanId)
+})
+
+it('`retryLater` does not mark its span as an error', async () => {
+  const exporter = startTracing()
+  const { around } = await import(join(await writePage(PAGE), 'tracing.ts'))
+  const ship = vi.fn().mockRejectedValueOnce(retryLater()).mockRejectedValueOnce(new Error('no carrier'))
+  const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', ship)], consumer: { around } })
+  kit.sqs.queue.accept({ MessageBody: bodyFor(rowNames({ n: 1 })), MessageGroupId: 'a' })
+  await kit.drain()
+
+  const { UNSET, ERROR } = SpanStatusCode
+  expect(exporter.getFinishedSpans().map(({ status }) => status.code)).toEqual([UNSET, ERROR, UNSET])
 })
 
 it.each([
