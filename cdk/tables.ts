@@ -11,7 +11,7 @@ import {
 } from 'aws-cdk-lib/aws-dynamodb'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { Construct } from 'constructs'
-import { omitUndefined } from '../src/base/options.ts'
+import { omitUndefined } from '../src/base/members.ts'
 import { INDEX_WITHOUT_ID, OUTBOX_TABLE, type TableDefinition } from '../src/table/definition.ts'
 
 type TableSettings = {

@@ -9,7 +9,7 @@ import {
   type QueueProps,
 } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 type ConsumerQueueProps = {

@@ -6,7 +6,8 @@ import type { IKey } from 'aws-cdk-lib/aws-kms'
 import { EventSourceMapping, type IFunction, MetricType } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { Construct } from 'constructs'
-import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
+import { invalidSetting } from '../../src/base/options.ts'
 import type { MetricKey } from '../../src/base/telemetry.ts'
 import {
   type ConsumerDeclaration,

@@ -1,7 +1,8 @@
 import { Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
-import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
+import { invalidSetting } from '../../src/base/options.ts'
 import {
   type AttributeMapping,
   checkEventOrData,

@@ -1,7 +1,7 @@
 import { Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { type AttributeMapping, checkEventOrData, encodeAttributeMapping } from '../../src/event/attribute-mapping.ts'
 import { ACTIONS, grantActions, grantSend } from '../grants.ts'
 import { grantKey, nameToAvoidCycle } from './other-stack.ts'

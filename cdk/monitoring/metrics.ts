@@ -1,7 +1,7 @@
 import { Duration } from 'aws-cdk-lib'
 import { type IMetric, MathExpression, Metric, type MetricOptions, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, metricDimensions } from '../../src/base/telemetry.ts'
 import { ALARM_OPERATION } from '../../src/table/definition.ts'
 

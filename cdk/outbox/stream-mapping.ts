@@ -8,7 +8,7 @@ import {
   StartingPosition,
 } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { streamFilters } from '../../src/table/stream-filters.ts'
 import { acknowledgeWildcard, grantStream } from '../grants.ts'
 

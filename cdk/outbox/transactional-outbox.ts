@@ -5,7 +5,7 @@ import type { EventSourceMapping, Function as LambdaFunction } from 'aws-cdk-lib
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { deriveRoutes, emittedTypes } from '../../src/deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../src/deployment/deployed-settings.ts'
 import { patternsInRoutes } from '../../src/deployment/patterns.ts'

@@ -11,6 +11,11 @@ export function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype
 }
 
+/** Returns whether the value is a non-empty string. */
+export function isText(value: unknown): value is string {
+  return typeof value === 'string' && value !== ''
+}
+
 /** Whether the object gets this member as a method from its class, and not from a getter or a plain object. */
 export function isMethod(object: object, name: string): boolean {
   const parent: object | null = Object.getPrototypeOf(object)
@@ -38,6 +43,17 @@ export function mapProperties<Value>(
     else mapped[name] = value
   }
   return mapped
+}
+
+/** What {@link omitUndefined} returns. */
+type WithoutUndefined<Properties> = { [Key in keyof Properties]?: Exclude<Properties[Key], undefined> }
+
+/**
+ * Leaves out properties that are undefined. `exactOptionalPropertyTypes` does not allow undefined for an optional
+ * property.
+ */
+export function omitUndefined<Properties extends object>(properties: Properties): WithoutUndefined<Properties> {
+  return mapProperties(properties, (value) => value) as WithoutUndefined<Properties>
 }
 
 /** Returns a function that tells whether the object's properties are still the same. It calls no getter. */

@@ -1,5 +1,5 @@
 import { causesOf, errorName, propertyOf, thrownMessage } from './errors.ts'
-import { omitUndefined } from './options.ts'
+import { omitUndefined } from './members.ts'
 
 /** Describes one error, without its causes. Only `message` may contain event data. */
 type ErrorFacts = {

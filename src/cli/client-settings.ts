@@ -1,6 +1,6 @@
 import type { Agent } from 'node:http'
 import { clientSettings } from '../aws/client-settings.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { createClockCheck } from './clock-check.ts'
 import { type Credentials, createCredentials } from './credentials.ts'
 import type { Io } from './io.ts'

@@ -1,6 +1,6 @@
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { thrownMessage } from '../base/errors.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { asFlags } from '../ops/command-line.ts'
 import { cliClientConfig } from './client-settings.ts'
 import type { Io } from './io.ts'

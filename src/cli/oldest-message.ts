@@ -1,6 +1,6 @@
 import { CloudWatchClient, GetMetricStatisticsCommand } from '@aws-sdk/client-cloudwatch'
 import { systemClock } from '../base/clock.ts'
-import { isFifo } from '../base/options.ts'
+import { isFifo } from '../base/queue-urls.ts'
 import { STUCK } from '../deployment/deployed-settings.ts'
 import type { Environment } from '../deployment/settings.ts'
 import { queueName } from '../ops/store/sqs-queues.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
 import { GOT_SERVER_ERROR, GOT_UNREADABLE_RESPONSE } from '../ops/dead-letters/uncertain-calls.ts'
 import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'

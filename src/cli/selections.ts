@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
 import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'

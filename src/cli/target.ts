@@ -1,4 +1,4 @@
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { stateNameInCounts } from '../ops/state-names.ts'
 import { createTally, type Tally } from '../ops/tally.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../ops/unchecked.ts'

@@ -1,15 +1,10 @@
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
-import {
-  checkRange,
-  checkRecords,
-  invalidSetting,
-  omitUndefined,
-  RANGES,
-  readOptions,
-  wrongInvoker,
-} from '../base/options.ts'
+import { checkRecords, wrongInvoker } from '../base/lambda-records.ts'
+import { omitUndefined } from '../base/members.ts'
+import { checkRange, invalidSetting, readOptions } from '../base/options.ts'
+import { RANGES } from '../base/retry-options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { usesDefaultClient } from '../deployment/default-ledger.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'

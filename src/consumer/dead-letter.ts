@@ -1,5 +1,5 @@
 import { waitSeconds } from '../base/backoff.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
 import { outcomeOfFailedWrite } from '../handler/result/ledger-writes.ts'

@@ -1,5 +1,5 @@
 import { unescape as unescapeQuery } from 'node:querystring'
-import { isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
 import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
 import {

@@ -1,5 +1,6 @@
 import { errorName, thrownReason } from '../base/errors.ts'
-import { checkType, invalidSetting, isText, omitUndefined } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/members.ts'
+import { checkType, invalidSetting } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { toNumber } from '../base/to-number.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'

@@ -1,5 +1,5 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
-import { isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
 import type { VersionedRegistry } from '../handler/define/manifest.ts'
 import { dueAfterOutage } from '../handler/result/waits.ts'
 import type { Invocation } from '../handler/task/invocation.ts'

@@ -1,5 +1,5 @@
 import { waitSeconds } from '../base/backoff.ts'
-import { isFifo } from '../base/options.ts'
+import { isFifo } from '../base/queue-urls.ts'
 import { thrownFields } from '../base/thrown.ts'
 import { dueBetweenPages } from '../handler/pages/pages.ts'
 import { reportUnavailable, retryAfterOutage } from '../handler/result/ledger-writes.ts'

@@ -1,5 +1,5 @@
 import { SLEEP_CANCELED } from '../base/clock.ts'
-import { isFifo } from '../base/options.ts'
+import { isFifo } from '../base/queue-urls.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
 import type { Message } from './message.ts'
 import type { ConsumerDependencies } from './run-job.ts'

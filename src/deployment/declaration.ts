@@ -1,4 +1,6 @@
-import { checkShortName, HANDLER_NAME_PATTERN, invalidSetting, isText, omitUndefined } from '../base/options.ts'
+import { checkShortName, HANDLER_NAME_PATTERN } from '../base/handler-names.ts'
+import { isText, omitUndefined } from '../base/members.ts'
+import { invalidSetting } from '../base/options.ts'
 
 /** The subset of the `createConsumer` options that is needed to deploy a consumer. */
 export type ConsumerDeclaration = {

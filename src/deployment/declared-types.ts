@@ -1,5 +1,5 @@
 import { hash } from '../base/built-ins.ts'
-import { isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
 import { type ConsumerOutline, handlerNames } from './declaration.ts'
 
 /** Maps each handler name to the event types that it subscribes to or emits: `{ 'shipping/ship': ['order.paid'] }`. */

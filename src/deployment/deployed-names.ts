@@ -1,4 +1,4 @@
-import { isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
 import { type DeclaredTimeLimit, isHandlerList, isTimeLimit } from './declaration.ts'
 import { type DeclaredTypes, isDeclaredTypes } from './declared-types.ts'
 

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
-import { invalidSetting, isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
+import { invalidSetting } from '../base/options.ts'
 
 /*
  * Supports routes that are too large for an environment variable. Their static part is a JSON file in a Lambda layer.

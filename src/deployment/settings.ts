@@ -1,4 +1,5 @@
-import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/members.ts'
+import { checkOptions, invalidSetting } from '../base/options.ts'
 import { joinRoutes, type ReadFile } from './routes-file.ts'
 
 /** The names of the environment variables that a deployment sets on the relay, the sweeper, producers and consumers. */

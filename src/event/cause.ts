@@ -1,5 +1,4 @@
-import { isObject } from '../base/members.ts'
-import { omitUndefined } from '../base/options.ts'
+import { isObject, omitUndefined } from '../base/members.ts'
 import type { Event, NewEvent } from './event.ts'
 import { INHERITED, TRACEPARENT } from './inherited-headers.ts'
 import { isAttributeText, isExtension, isHeader } from './validate.ts'

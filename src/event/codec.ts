@@ -1,6 +1,5 @@
 import { withNonEnumerable } from '../base/hidden-members.ts'
-import { isObject } from '../base/members.ts'
-import { isText } from '../base/options.ts'
+import { isObject, isText } from '../base/members.ts'
 import { parseTime } from '../base/time.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, type EventAttributes, formatSequence, uniqueId } from './event.ts'

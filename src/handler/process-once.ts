@@ -1,16 +1,11 @@
 import type { Backoff } from '../base/backoff.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
+import { checkShortName } from '../base/handler-names.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { isOnLambda } from '../base/lambda-context.ts'
-import {
-  checkBackoff,
-  checkOptions,
-  checkRange,
-  checkShortName,
-  invalidSetting,
-  isText,
-  RANGES,
-} from '../base/options.ts'
+import { isText } from '../base/members.ts'
+import { checkOptions, checkRange, invalidSetting } from '../base/options.ts'
+import { checkBackoff, RANGES } from '../base/retry-options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { currentLedger } from '../ledger/former-ledger.ts'

@@ -1,5 +1,6 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
-import { invalidSetting, omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
+import { invalidSetting } from '../base/options.ts'
 import type { Rate, Turn } from '../ledger/format/ledger-row.ts'
 import { extendSeries } from '../ledger/format/series.ts'
 import { type KeyedRate, toleranceOf } from '../ledger/rate-limits/dynamo-limits.ts'

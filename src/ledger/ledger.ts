@@ -1,6 +1,6 @@
 import { jitter } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import type { Committer } from '../outbox/commit.ts'
 import type { InternalWrite } from '../outbox/item-forms.ts'
 import {

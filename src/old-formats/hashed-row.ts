@@ -1,4 +1,4 @@
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { readBody } from '../event/codec.ts'
 import type { Event, NewEvent } from '../event/event.ts'
 import { canonicalJson } from '../event/json.ts'

@@ -1,4 +1,5 @@
-import { invalidSetting, omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
+import { invalidSetting } from '../base/options.ts'
 
 export type PageOptions = {
   /** The maximum number of items to return. */

@@ -1,5 +1,5 @@
 import { reasonWithCause } from '../base/errors.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import type { LedgerRow, Rate } from '../ledger/format/ledger-row.ts'
 import {
   cursorOf,

@@ -1,5 +1,6 @@
 import { storableText } from '../base/errors.ts'
-import { invalidSetting, omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
+import { invalidSetting } from '../base/options.ts'
 import { type PulledRow, readPulledRow } from '../old-formats/pull/pulled-row.ts'
 import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
 import { eventIdentityOf, keyOf, numberOf, type RowImage } from '../table/read-row.ts'

@@ -1,4 +1,5 @@
-import { invalidSetting, isText, readOptions } from '../base/options.ts'
+import { isText } from '../base/members.ts'
+import { invalidSetting, readOptions } from '../base/options.ts'
 import type { EventNames } from '../ledger/format/ledger-row.ts'
 import { failureKind, kindWithLetterIds, maskValues } from './failure-kind.ts'
 import { anyOf, checkOneOrMany, valuesOf } from './one-or-many.ts'

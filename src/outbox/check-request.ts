@@ -1,4 +1,5 @@
-import { checkType, invalidSetting, isText, readOptions } from '../base/options.ts'
+import { isText } from '../base/members.ts'
+import { checkType, invalidSetting, readOptions } from '../base/options.ts'
 import { checkForm } from './check-transaction.ts'
 import type { CommitRequest } from './commit.ts'
 import type { ClientKind } from './item-forms.ts'

@@ -1,8 +1,7 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { type AttributeItem, isAttributeItem } from '../aws/marshal.ts'
 import { OutboxError } from '../base/errors.ts'
-import { isObject } from '../base/members.ts'
-import { omitUndefined } from '../base/options.ts'
+import { isObject, omitUndefined } from '../base/members.ts'
 import { LARGE_DATA } from '../event/json.ts'
 import type { AttributeWrite, ClientKind, ClientWrite } from './item-forms.ts'
 

@@ -1,6 +1,6 @@
 import { marshalItem } from '../aws/marshal.ts'
 import { RETURN_STORED } from '../aws/update.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { encodeBody } from '../event/codec.ts'
 import { formatSequence } from '../event/event.ts'
 import { LARGE_DATA } from '../event/json.ts'

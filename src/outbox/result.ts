@@ -1,4 +1,4 @@
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import type { Cancel, EventKey } from '../event/event.ts'
 import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'

@@ -1,6 +1,6 @@
 import { plainItem } from '../aws/marshal.ts'
 import { RETURN_STORED } from '../aws/update.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../table/row.ts'
 import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../table/timer-row.ts'
 import type { Call } from './call.ts'

@@ -1,5 +1,7 @@
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { checkOptions, invalidSetting, isFifo, isText, omitUndefined, withInherited } from '../base/options.ts'
+import { isText, omitUndefined } from '../base/members.ts'
+import { checkOptions, invalidSetting, withInherited } from '../base/options.ts'
+import { isFifo } from '../base/queue-urls.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { destinationHash, queueHash } from '../table/sent.ts'

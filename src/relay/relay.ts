@@ -1,5 +1,5 @@
 import { timeLeftIn } from '../base/lambda-context.ts'
-import { checkRecords } from '../base/options.ts'
+import { checkRecords } from '../base/lambda-records.ts'
 import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
 import { receiveHints } from './receive-hints.ts'
 import { relayInserts } from './relay-inserts.ts'

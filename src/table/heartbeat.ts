@@ -1,7 +1,7 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
 import { storableText } from '../base/errors.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
 

@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
-import { isText } from '../base/options.ts'
+import { isText } from '../base/members.ts'
 import { sha256 } from '../event/event.ts'
 import type { RowImage } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 
 /**
  * The types of the events that Lambda passes to functions. They are defined here, so that users do not need

@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { isOutboxError, OutboxError } from '../base/errors.ts'
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { omitUndefined } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
 import { realSleep } from './real-time.ts'
 
 export type WaitOptions = {

@@ -1,6 +1,7 @@
 import { dynamoReason } from '../aws/unusable-key.ts'
 import { chunksOf } from '../base/chunks.ts'
-import { checkRange, invalidSetting, omitUndefined, readOptions } from '../base/options.ts'
+import { omitUndefined } from '../base/members.ts'
+import { checkRange, invalidSetting, readOptions } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../src/base/options.ts'
+import { omitUndefined } from '../../src/base/members.ts'
 import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/deployment/declaration.ts'
 import { declaredTypes, hashOfTypes } from '../../src/deployment/declared-types.ts'
 import { pickOpsFields } from '../../src/deployment/deployed-names.ts'

@@ -1,5 +1,5 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type EventList, stopListed } from '../../ops/dead-letters/discard-listed.ts'
 import { stopFanOut } from '../../ops/dead-letters/discard-related.ts'
 import type { StopScope } from '../../ops/dead-letters/stop-pass.ts'

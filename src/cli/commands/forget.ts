@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type ForgetReport, forgetAndTrace, isGroup } from '../../ops/forget/forget.ts'
 import type { Remnant } from '../../ops/forget/remnants.ts'
 import type { NamedEvent } from '../../ops/forget/summarize-event.ts'

@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { LEDGER_TABLE } from '../../table/definition.ts'
 import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'

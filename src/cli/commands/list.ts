@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { deniedCommitNotices, withDeniedCommit } from '../../ops/denied-commits.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'

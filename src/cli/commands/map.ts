@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { shellQuote } from '../../ops/format.ts'
 import { deriveMap } from '../../ops/map/derived-map.ts'

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
-import { HANDLER_NAME_PATTERN, omitUndefined } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { fullCommand } from '../../ops/command-line.ts'
 import { NEW_IDEMPOTENCY_KEY } from '../../ops/dead-letters/check-new-name.ts'
 import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { observeReplay, type ReplayOptions } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/selection/replay-options.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { checkName } from '../../event/validate.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { countsText, pluralize, scanText, shellQuote } from '../../ops/format.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { readHorizonText } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'

@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-cloudwatch'
 import { GetTopicAttributesCommand, SNSClient } from '@aws-sdk/client-sns'
 import { errorName } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { METRICS } from '../../base/telemetry.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
 import { cliClientConfig } from '../client-settings.ts'

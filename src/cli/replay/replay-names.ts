@@ -1,4 +1,4 @@
-import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { isName } from '../../event/validate.ts'
 import { checkRef, type EventRef, findRow } from '../../ops/find/find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../../ops/find/pasted-id.ts'

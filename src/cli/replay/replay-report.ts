@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { formatTime, pluralize, scanText } from '../../ops/format.ts'
 import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'

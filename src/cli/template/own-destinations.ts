@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { RouteSetting } from '../../deployment/settings.ts'
 import {
   type CheckedRoutes,

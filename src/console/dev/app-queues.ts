@@ -1,5 +1,6 @@
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
-import { invalidSetting, isFifo } from '../../base/options.ts'
+import { invalidSetting } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { DEAD_LETTER_QUEUE } from '../../testing/lambda/connection.ts'
 

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { readJson } from '../../event/read-json.ts'
 import { RESULT_LOGS } from '../../handler/result/result-logs.ts'
 import type { Committed, LocalReport, Reporter } from '../../handler/task/local-report.ts'

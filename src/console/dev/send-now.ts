@@ -1,5 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { invalidSetting, isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
+import { invalidSetting } from '../../base/options.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { searchIndex } from '../../ops/find/search.ts'
 import { readRow } from '../../ops/store/dynamo-outbox-rows.ts'

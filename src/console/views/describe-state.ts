@@ -1,5 +1,5 @@
 import { pathToFileURL } from 'node:url'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { TIMEOUT_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/task/local-report.ts'

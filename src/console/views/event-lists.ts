@@ -1,5 +1,5 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event, EventKey } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'

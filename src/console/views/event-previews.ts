@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { Effect } from '../../ledger/operations/dynamo-pages.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { pluralize } from '../../ops/format.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isName } from '../../event/validate.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import { type GroupView, hasGroup, showGroup } from '../../ops/show/show-group.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
 import { hasUnprovenRun } from '../../ops/lapsed-claim.ts'

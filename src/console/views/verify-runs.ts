@@ -1,4 +1,5 @@
-import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { readHorizonText } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { readEffects } from '../../ledger/operations/dynamo-pages.ts'

@@ -1,7 +1,7 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { dynamoReason, isKeyReason, UNUSABLE_KEY } from '../../aws/unusable-key.ts'
 import { type ErrorDetails, OutboxError, propertyOf } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'

@@ -1,5 +1,5 @@
 import { propertyOf } from '../../base/errors.ts'
-import { isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
 import { checkCancel } from '../../event/validate.ts'
 import type { CommitResult } from '../../outbox/commit.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'

@@ -1,17 +1,9 @@
 import type { Backoff } from '../../base/backoff.ts'
 import { isOutboxError, OutboxError, permanentError } from '../../base/errors.ts'
-import {
-  checkBackoff,
-  checkRange,
-  checkShortName,
-  checkType,
-  invalidSetting,
-  isText,
-  omitUndefined,
-  RANGES,
-  readOptions,
-  withInherited,
-} from '../../base/options.ts'
+import { checkShortName } from '../../base/handler-names.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { checkRange, checkType, invalidSetting, readOptions, withInherited } from '../../base/options.ts'
+import { checkBackoff, RANGES } from '../../base/retry-options.ts'
 import { type StandardSchema, validateData } from '../../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'

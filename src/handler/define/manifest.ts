@@ -1,6 +1,6 @@
 import { type Clock, SLEEP_CANCELED } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import {
   type ConsumerDeclaration,

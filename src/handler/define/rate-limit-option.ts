@@ -1,4 +1,5 @@
-import { checkOptions, checkRange, checkShortName, checkType } from '../../base/options.ts'
+import { checkShortName } from '../../base/handler-names.ts'
+import { checkOptions, checkRange, checkType } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 

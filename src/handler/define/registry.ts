@@ -1,4 +1,5 @@
-import { checkRange, checkShortName, checkType, invalidSetting } from '../../base/options.ts'
+import { checkShortName } from '../../base/handler-names.ts'
+import { checkRange, checkType, invalidSetting } from '../../base/options.ts'
 import type { Ledger } from '../../ledger/ledger.ts'
 import type { Committer } from '../../outbox/commit.ts'
 import type { Around, Handler } from './handler.ts'

@@ -8,7 +8,7 @@ import {
   propertyOf,
   thrownReason,
 } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { TIME_RAN_OUT, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../../base/thrown.ts'
 import { deniedCommitReason } from '../../ledger/format/denied-commit.ts'

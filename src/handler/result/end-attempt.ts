@@ -1,5 +1,5 @@
 import { retryBackoff } from '../../base/backoff.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { Failure } from '../../ledger/claim/decide-claim.ts'
 import { hasLetter } from '../../ledger/format/state.ts'
 import { failureOf } from '../../ledger/ledger.ts'

@@ -1,7 +1,7 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { jitter, waitSeconds, yieldSeconds } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import type { Claim, ExhaustedRow } from '../../ledger/claim/decide-claim.ts'

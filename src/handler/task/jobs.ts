@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Backoff, DEFAULT_BACKOFF } from '../../base/backoff.ts'
 import { cloneInRealm } from '../../base/clone.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { MetricKey } from '../../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'

@@ -1,4 +1,4 @@
-import { isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import { LEASE_ENDED, TURN_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { sha256 } from '../../event/event.ts'
 import { hashedId } from '../../event/legacy-id.ts'

@@ -1,4 +1,4 @@
-import { isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import { toNumber } from '../../base/to-number.ts'
 import { causeOf } from '../../event/cause.ts'

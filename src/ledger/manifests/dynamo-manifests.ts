@@ -1,7 +1,7 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
 import { asUpdate } from '../../aws/update.ts'
-import { isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
 import { type ConsumerOutline, parseOutline } from '../../deployment/declaration.ts'
 import { sha256 } from '../../event/event.ts'

@@ -1,6 +1,7 @@
 import { marshalItem } from '../../aws/marshal.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
-import { invalidSetting, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { invalidSetting } from '../../base/options.ts'
 import { formatSequence } from '../../event/event.ts'
 import { OPEN_INDEX } from '../../table/definition.ts'
 import { type Item, type LedgerTable, parsePartKey } from '../format/items.ts'

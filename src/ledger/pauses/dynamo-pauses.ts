@@ -1,6 +1,6 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { errorName } from '../../base/errors.ts'
-import { isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
 import { type Item, type LedgerTable, pauseKey } from '../format/items.ts'
 import { NEVER_DUE } from '../format/ledger-row.ts'
 import { readItems, readPartition } from '../store/dynamo-reads.ts'

@@ -1,5 +1,5 @@
 import { dynamoReason } from '../../aws/unusable-key.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 
 /**

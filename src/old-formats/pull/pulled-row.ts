@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { decodeRerun, type Rerun } from '../../event/codec.ts'
 import { noteOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { type RowKey, workerShard } from '../../table/row.ts'

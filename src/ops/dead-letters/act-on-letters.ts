@@ -1,5 +1,5 @@
 import { chunksOf } from '../../base/chunks.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { deleteStaleLetter } from '../../ledger/operations/change-ledger-entry.ts'
 import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'

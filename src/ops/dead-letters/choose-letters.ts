@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { hasFailed, stateOf } from '../../ledger/format/state.ts'
 import { isSelected, type Selection } from '../selection.ts'
 import { type DeadItem, itemState } from '../stored-messages/dead-item.ts'

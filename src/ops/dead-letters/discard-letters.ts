@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isDead } from '../../ledger/format/state.ts'
 import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'

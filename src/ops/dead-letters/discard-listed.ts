@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
 import { type FoundEvents, findEvents } from '../find/find-events.ts'
 import { separatorText, spellingsOf, splitIds } from '../find/pasted-id.ts'

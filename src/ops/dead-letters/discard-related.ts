@@ -1,5 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting, isText, withInherited } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
+import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, findEvent, isStored } from '../find/find-event.ts'
 import { separatorText } from '../find/pasted-id.ts'

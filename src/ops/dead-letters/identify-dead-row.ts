@@ -1,4 +1,4 @@
-import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
 import { isGivenUp } from '../../ledger/format/state.ts'
 import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'

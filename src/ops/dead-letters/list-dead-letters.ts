@@ -1,6 +1,7 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
-import { omitUndefined, withInherited } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'

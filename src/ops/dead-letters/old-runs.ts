@@ -1,4 +1,4 @@
-import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDone, wasHandledBefore } from '../../ledger/format/state.ts'

@@ -1,4 +1,6 @@
-import { checkRange, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined, readOptions } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkRange, invalidSetting, readOptions } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { isMisencoded, MISENCODED } from '../find/pasted-id.ts'

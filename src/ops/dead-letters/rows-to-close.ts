@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isDone, stateOf } from '../../ledger/format/state.ts'
 import type { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import { emptyLedgerEntry, type LedgerEntry } from '../../ledger/store/ledger-entries.ts'

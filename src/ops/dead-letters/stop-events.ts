@@ -1,4 +1,4 @@
-import { isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import { type FoundEvent, readEventById } from '../find/find-event.ts'
 import { shellQuote } from '../format.ts'
 import { stateNameInListing } from '../state-names.ts'

@@ -1,6 +1,6 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { chunksOf } from '../../base/chunks.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isGivenUp, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'

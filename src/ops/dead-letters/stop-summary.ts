@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { addOne, createTally } from '../tally.ts'
 import type { WithSkippedChecks } from '../unchecked.ts'
 

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { propertyOf } from '../../base/errors.ts'
-import { isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import { type StreamFilter, streamFilters } from '../../table/stream-filters.ts'
 import type { Deployment, Finding } from './deployment.ts'

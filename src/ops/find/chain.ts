@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries.ts'

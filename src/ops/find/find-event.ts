@@ -1,5 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { uniqueId } from '../../event/event.ts'
 import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'

@@ -1,5 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import { invalidSetting, isText, omitUndefined, withInherited } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { invalidSetting, withInherited } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ExpandedSelection, Selection } from '../selection.ts'

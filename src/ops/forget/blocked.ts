@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isActive, lastDue, messageDue, stateOf } from '../../ledger/format/state.ts'
 import { listOpenInGroup } from '../../ledger/operations/list-open.ts'

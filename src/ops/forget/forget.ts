@@ -1,4 +1,5 @@
-import { omitUndefined, readOptions, withInherited } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { readOptions, withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'

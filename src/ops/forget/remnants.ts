@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { READ_AGE_MS } from '../../dispatch/relay-rows.ts'
 import { messageDue, stateOf } from '../../ledger/format/state.ts'

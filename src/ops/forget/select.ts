@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { WrittenEvent } from '../../ledger/format/ledger-row.ts'
 import type { RowNames } from '../../table/row.ts'
 import { readCauses, walkEffects } from '../find/chain.ts'

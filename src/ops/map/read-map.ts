@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type ConsumerOutline, emittedTypes, handlerNames } from '../../deployment/declaration.ts'
 import type { DeclaredTypes } from '../../deployment/declared-types.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'

@@ -1,4 +1,5 @@
-import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { readMapFacts } from './read-map.ts'
 import { type EventMap, whoGets } from './who-gets.ts'

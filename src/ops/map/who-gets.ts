@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { describePattern, patternsInRoutes } from '../../deployment/patterns.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'

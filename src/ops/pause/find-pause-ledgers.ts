@@ -1,4 +1,4 @@
-import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'

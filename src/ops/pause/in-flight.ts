@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { IN_FLIGHT } from '../../deployment/deployed-settings.ts'
 import { pluralize } from '../format.ts'
 import type { Concern, Notice } from '../notice.ts'

@@ -1,4 +1,6 @@
-import { checkOptions, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined, readOptions } from '../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkOptions, invalidSetting, readOptions } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
 import { checkBooleans } from '../check-booleans.ts'

@@ -1,5 +1,5 @@
 import { GetItemCommand, QueryCommand } from '@aws-sdk/client-dynamodb'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { numberOf } from '../../table/read-row.ts'
 import { itemKey } from '../../table/row.ts'
 import type { HistoryEntry } from '../row-summary.ts'

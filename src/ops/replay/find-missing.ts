@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/format/state.ts'
 import { identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { uniqueId } from '../../event/event.ts'
 import { bodyOf, keyOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames } from '../../table/row.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
 import type { EventRef } from '../find/find-event.ts'
 import { findRows, type RowLocation } from '../find/find-rows.ts'

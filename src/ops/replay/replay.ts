@@ -1,6 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { withNonEnumerable } from '../../base/hidden-members.ts'
-import { omitUndefined, withInherited } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { withInherited } from '../../base/options.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { historyEntry } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'

@@ -1,5 +1,5 @@
 import { chunksOf } from '../../base/chunks.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { createPool } from '../../base/pool.ts'
 import { type EventNames, eventNamesOf, type LedgerRow } from '../../ledger/format/ledger-row.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { type DeliveredRow, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { asFlags, commandLine, type Flags } from '../command-line.ts'
 import { formatDuration, formatTime, shellQuote } from '../format.ts'
 import type { Notice } from '../notice.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { isDeclined, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { type FunctionAddress, lastCrash, logsCommand } from '../crashes.ts'

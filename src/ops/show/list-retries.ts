@@ -1,4 +1,5 @@
-import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isActive, isDone, openState, turnOf } from '../../ledger/format/state.ts'
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/operations/list-open.ts'

@@ -1,4 +1,5 @@
-import { checkRange, omitUndefined, readOptions } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkRange, readOptions } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'

@@ -1,4 +1,5 @@
-import { checkOptions, checkRange, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { formatSequence } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'

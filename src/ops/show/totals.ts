@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { stateNameInOutbox } from '../state-names.ts'

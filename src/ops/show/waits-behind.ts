@@ -1,4 +1,5 @@
-import { isFifo, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '../../ledger/format/state.ts'
 import { firstInHold, readRows } from '../../ledger/store/dynamo-reads.ts'
 import { rowNames } from '../../table/row.ts'

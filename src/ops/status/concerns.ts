@@ -1,5 +1,6 @@
 import { errorName } from '../../base/errors.ts'
-import { isFifo, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, groupText, pluralize, shellQuote } from '../format.ts'
 import type { Concern, InternalConcern, Notice } from '../notice.ts'

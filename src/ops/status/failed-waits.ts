@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/format/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/format/state.ts'

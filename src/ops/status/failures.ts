@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type UnfinishedRun, withDeniedCommit } from '../denied-commits.ts'
 import { failureKind } from '../failure-kind.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'

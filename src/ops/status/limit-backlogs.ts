@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import type { DeclaredLimit, Manifest } from '../../ledger/manifests/dynamo-manifests.ts'

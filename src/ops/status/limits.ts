@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { MAX_RETENTION_FRACTION } from '../../consumer/retention.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { lastDue } from '../../ledger/format/state.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow, Rate } from '../../ledger/format/ledger-row.ts'
 import {

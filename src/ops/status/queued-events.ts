@@ -1,5 +1,5 @@
-import { isFifo } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { rowKey } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'

@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { withSystemFlags } from '../command-line.ts'

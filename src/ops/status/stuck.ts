@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
 import { pluralize, shellQuote } from '../format.ts'

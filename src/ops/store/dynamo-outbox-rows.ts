@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../../aws/batch-read.ts'
 import { plainItem } from '../../aws/marshal.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import type { ExpectedRow } from '../../table/guard.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'

@@ -10,7 +10,7 @@ import {
 import { chunksOf } from '../../base/chunks.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { OutboxSystem } from '../system.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */

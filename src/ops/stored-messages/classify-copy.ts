@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { hasLetter, isDead, isDone } from '../../ledger/format/state.ts'

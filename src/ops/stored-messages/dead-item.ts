@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { OpenState } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'

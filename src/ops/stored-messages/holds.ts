@@ -1,5 +1,5 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { isClosed, isGivenUp } from '../../ledger/format/state.ts'
 import { trimHold } from '../../ledger/operations/change-ledger-entry.ts'

@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { formatSequence } from '../../event/event.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/format/state.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { cursorOf, isActive, isClaimed, isDone, stateOf } from '../../ledger/format/state.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'

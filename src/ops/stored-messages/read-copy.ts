@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { droppedAttributes, MAX_FOREIGN_ATTRIBUTES, rerunAttributes } from '../../consumer/dead-letter.ts'
 import { toAttributes } from '../../consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/format/ledger-row.ts'

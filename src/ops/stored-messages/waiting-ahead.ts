@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { groupHash } from '../../ledger/format/open-index.ts'
 import type { OpenEntry } from '../../ledger/operations/list-open.ts'

@@ -1,5 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { countMessages, type DeadLetterQueue, receiveFromDlq, releaseInDlq } from '../store/sqs-queues.ts'
 import { groupOf } from './read-copy.ts'
 

@@ -1,5 +1,5 @@
-import { isFifo } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { groupHash } from '../../ledger/format/open-index.ts'
 import { isDone, stateOf } from '../../ledger/format/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'

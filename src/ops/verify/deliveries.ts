@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
 import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames, rowState } from '../../table/row.ts'

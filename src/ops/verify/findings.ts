@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
 

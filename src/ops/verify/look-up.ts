@@ -1,4 +1,4 @@
-import { isFifo } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { sourceQualifiedId } from '../../event/event.ts'
 import { groupHash } from '../../ledger/format/open-index.ts'
 import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/format/state.ts'

@@ -1,4 +1,5 @@
-import { isFifo, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { groupHash } from '../../ledger/format/open-index.ts'
 import { placeInHold } from '../../ledger/format/state.ts'
 import type { OpenEntry } from '../../ledger/operations/list-open.ts'

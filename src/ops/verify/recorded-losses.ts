@@ -1,5 +1,5 @@
 import { chunksOf } from '../../base/chunks.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { Identity } from '../wiring/classify-delivery.ts'
 import { runsHandler } from '../wiring/namesakes.ts'

@@ -1,12 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
-import {
-  checkOptions,
-  checkRange,
-  invalidSetting,
-  omitUndefined,
-  readOptions,
-  withInherited,
-} from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkOptions, checkRange, invalidSetting, readOptions, withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { PER_SECOND } from '../pace.ts'

@@ -1,7 +1,7 @@
 import { plainItem } from '../../aws/marshal.ts'
 import { isKeyReason } from '../../aws/unusable-key.ts'
 import { OutboxError, propertyOf } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { Call } from '../call.ts'
 import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
 import type { ExistingRows, WriteAttempt } from '../plan-attempt.ts'

@@ -1,8 +1,7 @@
 import { THROTTLING_CODES } from '../../aws/throttling.ts'
 import { dynamoReason, isKeyReason } from '../../aws/unusable-key.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
-import { isObject } from '../../base/members.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { isObject, omitUndefined } from '../../base/members.ts'
 
 /** One entry in the `CancellationReasons` of a canceled transaction. */
 type CancellationReason = { readonly code: string; readonly item?: Readonly<Record<string, unknown>> }

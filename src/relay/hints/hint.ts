@@ -1,4 +1,5 @@
-import { checkOptions, invalidSetting, isText, withInherited } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
+import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**

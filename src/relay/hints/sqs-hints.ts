@@ -1,5 +1,6 @@
 import { SendMessageCommand, type SQSClient } from '@aws-sdk/client-sqs'
-import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo } from '../../base/options.ts'
+import { checkClient, checkOptions, invalidSetting } from '../../base/options.ts'
+import { checkQueueUrl, isFifo } from '../../base/queue-urls.ts'
 import type { HintQueues } from './hint.ts'
 
 export type SqsHintsOptions = {

@@ -7,7 +7,8 @@ import {
 import { withTimeLimit } from '../../aws/time-limit.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
-import { checkClient, checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
+import { checkClient, checkOptions, invalidSetting } from '../../base/options.ts'
 import {
   checkDestinationName,
   type OutgoingMessage,

@@ -2,7 +2,9 @@ import { PublishBatchCommand, SNSClient } from '@aws-sdk/client-sns'
 import { clientSettings } from '../../aws/client-settings.ts'
 import { readTopicArn } from '../../aws/topic-arn.ts'
 import { errorName } from '../../base/errors.ts'
-import { checkClient, checkOptions, isFifo, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkClient, checkOptions } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { AttributeMapping } from '../../event/attribute-mapping.ts'
 import {
   checkDestinationName,

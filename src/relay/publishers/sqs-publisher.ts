@@ -1,6 +1,8 @@
 import { SendMessageBatchCommand, type SendMessageBatchRequestEntry, type SQSClient } from '@aws-sdk/client-sqs'
 import { errorName } from '../../base/errors.ts'
-import { checkClient, checkOptions, checkQueueUrl, isFifo, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { checkClient, checkOptions } from '../../base/options.ts'
+import { checkQueueUrl, isFifo } from '../../base/queue-urls.ts'
 import {
   type AttributeMapping,
   checkEventOrData,

@@ -1,6 +1,6 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { timeLeftIn } from '../../base/lambda-context.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { createPool } from '../../base/pool.ts'
 import { ACTIVE_MS, relayGroup, waitToReadMore } from '../../dispatch/groups/relay-group.ts'
 import { type AvailableRows, readAvailable } from '../../dispatch/read-available.ts'

@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'

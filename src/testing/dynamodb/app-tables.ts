@@ -4,7 +4,8 @@ import type {
   LocalSecondaryIndex,
   ScalarAttributeType,
 } from '@aws-sdk/client-dynamodb'
-import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { isText } from '../../base/members.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 
 /**
  * The names of the partition key and the optional sort key. Keys are strings by default. Append `:N` for a number

@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { validationError } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 

@@ -1,4 +1,5 @@
-import { invalidSetting, isFifo } from '../../base/options.ts'
+import { invalidSetting } from '../../base/options.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import { createPublisher, type OutgoingMessage, type Publisher, type Route } from '../../relay/destinations.ts'
 import { createBusEntryBuilder, faultOf } from '../../relay/publishers/event-bridge-entry.ts'
 import { messageBytes } from '../../relay/publishers/message-attributes.ts'

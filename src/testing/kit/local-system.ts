@@ -1,6 +1,6 @@
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { OutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import { declaredTypes } from '../../deployment/declared-types.ts'
 import type { ConsumerResources, OutboxSystem } from '../../ops/system.ts'

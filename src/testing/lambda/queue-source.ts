@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { createWaker } from '../clocks.ts'
 import { LOCAL_REGION, type SqsEvent, type SqsMessageAttribute, type SqsRecord } from '../lambda-events.ts'
 import type { LocalQueue } from '../sqs/local-queue.ts'

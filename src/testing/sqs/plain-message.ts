@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import type { StoredMessage } from './queue-state.ts'
 import type { WireEntry } from './sqs-rules.ts'
 

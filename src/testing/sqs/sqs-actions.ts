@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { LOCAL_ACCOUNT } from '../lambda-events.ts'
 import { KIT_DEFAULTS, KIT_TAG, type LocalQueue, type QueueRegistry } from './local-queue.ts'
 import type { HandleResult, StoredMessage } from './queue-state.ts'

@@ -20,7 +20,7 @@ import {
   ROUTES_RULES,
   type RoutesFacts,
 } from '../../../cdk/rules.ts'
-import { omitUndefined } from '../../../src/base/options.ts'
+import { omitUndefined } from '../../../src/base/members.ts'
 import { proves } from '../../support/cases.ts'
 import { createApp, someFunction } from '../../support/cdk.ts'
 

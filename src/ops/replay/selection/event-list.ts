@@ -1,4 +1,5 @@
-import { invalidSetting, isText } from '../../../base/options.ts'
+import { isText } from '../../../base/members.ts'
+import { invalidSetting } from '../../../base/options.ts'
 import { checkRef, type EventRef } from '../../find/find-event.ts'
 import { spellingsOf, splitIds } from '../../find/pasted-id.ts'
 

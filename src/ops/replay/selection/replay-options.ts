@@ -1,4 +1,5 @@
-import { checkOptions, checkRange, HANDLER_NAME_PATTERN, invalidSetting } from '../../../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../../../base/handler-names.ts'
+import { checkOptions, checkRange, invalidSetting } from '../../../base/options.ts'
 import { type Event, sha256 } from '../../../event/event.ts'
 import { checkName } from '../../../event/validate.ts'
 import { checkBooleans } from '../../check-booleans.ts'

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../../../src/base/options.ts'
+import { omitUndefined } from '../../../../src/base/members.ts'
 import { peakOf, useOf } from '../../../support/starts.ts'
 import { upTo } from '../../../support/up-to.ts'
 import type { Bound, Figure, Part } from '../figure.ts'

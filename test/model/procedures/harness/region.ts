@@ -1,5 +1,5 @@
 import type { PublishBatchCommand } from '@aws-sdk/client-sns'
-import { omitUndefined } from '../../../../src/base/options.ts'
+import { omitUndefined } from '../../../../src/base/members.ts'
 import { createConsumer } from '../../../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../../../src/consumer/sqs-queue.ts'
 import {
