@@ -1,9 +1,10 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-const SLOW = /\/test\/model\/[^/]+\/|install-and-demo/
+const SLOW =
+  /\/test\/model\/(failures|on-call|pipeline|procedures|redrive|routes|slow-outage|verify)\/|install-and-demo/
 
 /**
- * In a fresh clone, Vitest starts the largest files first. A model with a folder of its own has a small test file that runs for
+ * In a fresh clone, Vitest starts the largest files first. Each of these models has a small test file that runs for
  * minutes, so it would start last and leave the other processors idle. So would the demo.
  */
 export class ModelsFirst extends BaseSequencer {

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
+import { pause, redrive, resume } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
+
+async function openHeld(events: number) {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+  const [id] = await shop.order(upTo(events), 'g')
+  return { shop, release: () => redrive(shop.system, { ...ANN, select: { ids: [id] } }) }
+}
+
+it("a group's backlog drains at 100 events a minute or more after a redrive, despite `retryLater` calls", async () => {
+  const events = 1000
+  const { shop, release } = await openHeld(events)
+  const told = new Set<unknown>()
+  shop.handle = ({ event: { key } }) => {
+    if (Number(key) % 4 > 0 || told.has(key)) return
+    told.add(key)
+    throw retryLater({ seconds: 1 })
+  }
+  await release()
+  await shop.run((events / 100) * MINUTE)
+  expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
+})
+
+it("repeated `retryLater` calls in a redriven group are slowed down to stay below SQS's maxReceiveCount", async () => {
+  const { shop, release } = await openHeld(12)
+  await pause(shop.system, { ...ANN, name: 'c/pay' })
+  shop.skip(MINUTE)
+  await release()
+  await shop.run(DAY)
+  const runs = new Map<unknown, number>()
+  shop.handle = ({ event: { key } }) => {
+    runs.set(key, (runs.get(key) ?? 0) + 1)
+    if (Number(runs.get(key)) < 90) throw retryLater({ seconds: 1 })
+  }
+  await resume(shop.system, { name: 'c/pay' })
+  const before = shop.runs.length
+  await shop.run(6 * HOUR)
+  // The pause has already used about 230 of the message's 1,000 receives. If the backoff depended only on each event's
+  // own run count, the 12 events would use 1,068 more in half an hour.
+  expect(shop.runs.length - before).toBeGreaterThan(300)
+  expect(shop.runs.length - before).toBeLessThan(600)
+})
