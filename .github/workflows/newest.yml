@@ -1,5 +1,5 @@
 # Each week, tries the newest versions of the packages that users install beside this one, and a new random seed.
-# Pull requests use the versions of test/support/pinned.ts, and the seed 1.
+# Pull requests use the versions of test/support/project/pinned.ts, and the seed 1.
 name: Newest versions
 
 on:

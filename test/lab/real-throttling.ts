@@ -14,8 +14,8 @@ import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
 import { createRelayFunction } from '../model/routes/relay-function.ts'
 import { silent } from '../model/simulator/simulator.ts'
-import { fastClient } from '../support/fast-client.ts'
 import { REGION, unorderedRow } from '../support/outbox-rows.ts'
+import { fastClient } from '../support/services/fast-client.ts'
 
 type Batch = { readonly QueueUrl: string; readonly Entries: readonly { Id: string; MessageBody: string }[] }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { HARMFUL, readPages } from '../support/pages.ts'
+import { HARMFUL, readPages } from '../support/project/pages.ts'
 
 it('the docs never show --yes on a CLI command that can rerun or drop events', async () => {
   // Without --yes these commands are dry runs, so they are safe to copy.

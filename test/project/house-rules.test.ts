@@ -3,8 +3,8 @@ import { glob, readFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
 import build from '../../tsdown.config.ts'
-import { anchorsOf, FORWARDING, readPages } from '../support/pages.ts'
-import { IS_PUBLISHED } from '../support/tarball.ts'
+import { anchorsOf, FORWARDING, readPages } from '../support/project/pages.ts'
+import { IS_PUBLISHED } from '../support/project/tarball.ts'
 
 /** Checks the repository conventions that the linter cannot enforce. */
 

@@ -1,7 +1,7 @@
 import { glob, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { drawnEdges } from '../support/state-diagram.ts'
+import { drawnEdges } from '../support/project/state-diagram.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 

@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { anchorsOf, readPages } from '../support/pages.ts'
+import { anchorsOf, readPages } from '../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const RUNBOOK = 'docs/operate/runbook.md'

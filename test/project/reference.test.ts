@@ -6,7 +6,7 @@ import { ENTRY_PAGES, importName } from '../../.ci/docs/entry-pages.ts'
 import { ACTIONS } from '../../cdk/grants.ts'
 import { METRICS } from '../../src/base/telemetry.ts'
 import { runCommand } from '../support/command-line.ts'
-import { readPages } from '../support/pages.ts'
+import { readPages } from '../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const DEPRECATED = 'docs/reference/deprecated.md'

@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { commandsBeside } from '../e2e/deploy/pages.ts'
-import { readCommands } from '../support/pages.ts'
+import { readCommands } from '../support/project/pages.ts'
 
 // The e2e deployment test runs the documented commands, and checks at the end that it missed none. Scanning its source
 // here detects a missed docs page without deploying.

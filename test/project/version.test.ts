@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 import { expect, it } from 'vitest'
 import { PACKAGE_VERSION } from '../../src/base/version.ts'
-import { IS_PUBLISHED } from '../support/tarball.ts'
+import { IS_PUBLISHED } from '../support/project/tarball.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const readJson = async (path: string) => JSON.parse(await readFile(join(ROOT, path), 'utf8'))

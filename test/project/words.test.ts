@@ -2,7 +2,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { STATE_NAMES } from '../../src/ops/state-names.ts'
-import { readPages } from '../support/pages.ts'
+import { readPages } from '../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')

@@ -6,7 +6,7 @@ import { SqsEventSource } from 'aws-cdk-lib/aws-lambda-event-sources'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { build } from 'esbuild'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks } from '../../support/project/pages.ts'
 
 /** An app with the producer of the migration guide, before or after its change, as the context `time` says. */
 const app = new App()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { readBlocks, readCommands, readPages, withYes } from '../../support/pages.ts'
+import { readBlocks, readCommands, readPages, withYes } from '../../support/project/pages.ts'
 import { environmentForInstall } from './login.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { checkCycles } from '../../support/cycles.ts'
-import { readBlocks } from '../../support/pages.ts'
-import { packTarball } from '../../support/tarball.ts'
+import { checkCycles } from '../../support/cdk/cycles.ts'
+import { readBlocks } from '../../support/project/pages.ts'
+import { packTarball } from '../../support/project/tarball.ts'
 import { follow, typeDocumented, writeFiles } from './pages.ts'
 import { eventually, type } from './shell.ts'
 

@@ -6,7 +6,7 @@ import {
   UpdateEventSourceMappingCommand,
   UpdateFunctionConfigurationCommand,
 } from '@aws-sdk/client-lambda'
-import { readCommands } from '../../support/pages.ts'
+import { readCommands } from '../../support/project/pages.ts'
 import { follow, writeFiles } from './pages.ts'
 import { lambda, resourceId } from './sample.ts'
 import { ROOT, type } from './shell.ts'

@@ -3,7 +3,7 @@ import { App, CfnOutput, Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import { AttributeType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Code, Function as LambdaFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { build } from 'esbuild'
-import { folderOf, load } from '../../support/released.ts'
+import { folderOf, load } from '../../support/project/released.ts'
 
 /** One app, with the constructs and the library of the version that the context names. */
 const app = new App()

@@ -6,9 +6,9 @@ import { deriveRoutes, outlineOf } from '../../../src/deployment/declaration.ts'
 import { shellQuote } from '../../../src/ops/format.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { linkedSections, readCommands, withYes } from '../../support/pages.ts'
-import { type Service, startSystem } from '../../support/system.ts'
+import { linkedSections, readCommands, withYes } from '../../support/project/pages.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { type Service, startSystem } from '../../support/setups/system.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 
 export const COMMAND = [

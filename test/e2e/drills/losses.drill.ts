@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
-import { createRecorder, HOUR, LATER } from '../../support/lossy-system.ts'
-import { DAY, MINUTE } from '../../support/system.ts'
+import { createRecorder, HOUR, LATER } from '../../support/setups/lossy-system.ts'
+import { DAY, MINUTE } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 
 /* Each drill loses events in another way. `verify` names them, and its repair runs these and no others. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { App } from 'aws-cdk-lib'
 import type { OutboxSystem } from '../../../src/ops/index.ts'
-import { grantedTo, neededFor, synthesizeRoles } from '../../support/policies.ts'
+import { grantedTo, neededFor, synthesizeRoles } from '../../support/cdk/policies.ts'
 
 const outdir = mkdtempSync(join(tmpdir(), 'outbox-roles-'))
 const GRANTED = grantedTo(synthesizeRoles(new App({ outdir, builtinCloudFormationValidation: false })), 'Operator')

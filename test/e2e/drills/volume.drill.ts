@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { listDeadLetters } from '../../../src/ops/index.ts'
-import { addFaults } from '../../support/faults.ts'
+import { addFaults } from '../../support/faults/faults.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'

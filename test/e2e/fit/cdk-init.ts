@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks } from '../../support/project/pages.ts'
 import { TIME_LIMITS } from '../deploy/clients.ts'
 import { ROOT, typeUntil } from '../deploy/shell.ts'
 

@@ -123,7 +123,7 @@ function aws(version: string): string[] {
 
 /**
  * The slowest ones come first, so that both processors are busy until the end. `latest` and all ranges mean the versions that
- * test/support/pinned.ts has pinned.
+ * test/support/project/pinned.ts has pinned.
  */
 export const INSTALLATIONS: readonly Installation[] = [
   {

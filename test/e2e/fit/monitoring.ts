@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { cp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks } from '../../support/project/pages.ts'
 import type { Shell } from './cdk-init.ts'
 
 /* Runs the guide's recipes with the real packages of Sentry and OpenTelemetry, which report to memory. */

@@ -5,7 +5,7 @@ import { CloudFormationClient, DescribeStacksCommand } from '@aws-sdk/client-clo
 import { CreateTableCommand, DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { deployedRoutes } from '../../support/routed-functions.ts'
+import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
 import { TIME_LIMITS } from '../deploy/clients.ts'
 import { eventually, type } from '../deploy/shell.ts'
 import { resourcesOf } from './resources-of.ts'

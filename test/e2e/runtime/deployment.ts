@@ -7,7 +7,7 @@ import { consumerEnvironment } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { HANG_MS } from '../../support/hang.ts'
-import { ENTRIES, readBlocks } from '../../support/pages.ts'
+import { ENTRIES, readBlocks } from '../../support/project/pages.ts'
 import { NO_ACCOUNT } from '../../support/tooling/no-account.ts'
 import { createRuntimeFunction, type FunctionSettings, INSTALLED, type RuntimeFunction } from './runtime-api.ts'
 

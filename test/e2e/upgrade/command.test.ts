@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createFakeDynamo, createFakeSqs, startLocalAws } from '../../../src/testing/index.ts'
 import { connectCommand } from '../../support/command-line.ts'
-import { load, programsSince, type Release, since } from '../../support/released.ts'
+import { load, programsSince, type Release, since } from '../../support/project/released.ts'
 import { logger, order } from './world.ts'
 
 const LINES = [

@@ -10,7 +10,7 @@ import {
   TypeFlags,
 } from 'typescript/sync'
 import { inject } from 'vitest'
-import { ROOT } from '../../support/released.ts'
+import { ROOT } from '../../support/project/released.ts'
 
 /** A copy of the sources, and the file of each entry of its package. */
 export type Sources = { readonly folder: string; readonly entries: Readonly<Record<string, string>> }

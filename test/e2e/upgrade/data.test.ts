@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { RELEASES, since } from '../../support/released.ts'
+import { RELEASES, since } from '../../support/project/released.ts'
 import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })

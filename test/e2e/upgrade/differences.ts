@@ -1,4 +1,4 @@
-import type { Release } from '../../support/released.ts'
+import type { Release } from '../../support/project/released.ts'
 
 /**
  * Where released commits differ, so that one type cannot be that of all. docs/operate/upgrading.md says what to do. Add

@@ -1,7 +1,7 @@
 import { it } from 'vitest'
-import { killAtEachRequest } from '../../support/ordered-group.ts'
-import { load, programsSince } from '../../support/released.ts'
-import { HOUR } from '../../support/wired-shop.ts'
+import { load, programsSince } from '../../support/project/released.ts'
+import { killAtEachRequest } from '../../support/setups/ordered-group.ts'
+import { HOUR } from '../../support/setups/wired-shop.ts'
 
 it.for(programsSince('a141603'))(
   'a consumer of release %s finishes a batch after a current-version consumer is killed midway',

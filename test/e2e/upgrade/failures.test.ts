@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { bothWaysSince, programsSince, type Untyped } from '../../support/released.ts'
+import { bothWaysSince, programsSince, type Untyped } from '../../support/project/released.ts'
 import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { describe } from 'vitest'
 import { testWithFakeTime } from '../../support/fake-time-programs.ts'
-import { load } from '../../support/released.ts'
+import { load } from '../../support/project/released.ts'
 
 // These tests fail on version 0.15.0 (e3b06db5), which stopped waiting at the deadline outside Lambda too.
 describe.each(['703e9abe', 'main'] as const)("a user's test with fake time, on version %s", async (version) => {

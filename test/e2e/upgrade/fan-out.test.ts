@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { Untyped } from '../../support/released.ts'
+import type { Untyped } from '../../support/project/released.ts'
 import { createWorld, order } from './world.ts'
 
 it('the current `discard --related` stops a fan-out in a consumer of release fdd27bdf', async () => {

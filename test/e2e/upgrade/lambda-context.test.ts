@@ -1,8 +1,8 @@
 import { format } from 'node:util'
 import middy from '@middy/core'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { load, type Release, type Untyped } from '../../support/released.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { load, type Release, type Untyped } from '../../support/project/released.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 /** A shop whose Lambda handler is `wrap(consumer)`. */
 async function open(version: Release | 'main', wrap: (consumer: Untyped) => Untyped) {

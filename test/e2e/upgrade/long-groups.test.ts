@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { runs } from '../../model/runs.ts'
 import { largeTables, openTable } from '../../model/verify/large-tables.ts'
 import { ON_DEMAND, openLargeWorld, SMALL_LEDGER } from '../../model/verify/large-world.ts'
-import { load } from '../../support/released.ts'
+import { load } from '../../support/project/released.ts'
 
 /* Release e3b06db5 searches a group from its oldest row, and stores no position of that search. */
 

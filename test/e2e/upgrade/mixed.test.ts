@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { programsSince, type Release } from '../../support/released.ts'
+import { programsSince, type Release } from '../../support/project/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 /**

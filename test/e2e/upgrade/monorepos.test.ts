@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { folderOf, type Release } from '../../support/released.ts'
+import { folderOf, type Release } from '../../support/project/released.ts'
 import { type Files, jsxRuntime, openWorkspace, SOURCES, tsconfig } from '../../support/workspace.ts'
 
 const DECORATORS = tsconfig({ experimentalDecorators: true })

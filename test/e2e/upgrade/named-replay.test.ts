@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { bothWaysSince, programsSince } from '../../support/released.ts'
+import { bothWaysSince, programsSince } from '../../support/project/released.ts'
 import { createWorld, order } from './world.ts'
 
 const BY = { handlers: ['shop/mail'], by: 'test', onEstimate: () => true }

@@ -5,7 +5,7 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { runs } from '../../model/runs.ts'
 import { event } from '../../support/any-event.ts'
-import { load, type Untyped } from '../../support/released.ts'
+import { load, type Untyped } from '../../support/project/released.ts'
 
 const FILES = ['src/index.ts', 'src/relay/index.ts']
 const [released, main] = [await load('a141603', ...FILES), await load('main', ...FILES)]

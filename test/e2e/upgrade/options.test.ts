@@ -2,8 +2,8 @@ import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createApp, someFunction } from '../../support/cdk.ts'
-import { load } from '../../support/released.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
+import { load } from '../../support/project/released.ts'
 import { createWorld, order } from './world.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { load } from '../../support/released.ts'
+import { load } from '../../support/project/released.ts'
+import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 
 describe.each([
   ['4c754112', '4c754112'],

@@ -4,8 +4,8 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { EventBus } from 'aws-cdk-lib/aws-events'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createApp } from '../../support/cdk.ts'
-import { load, programsSince, type Untyped } from '../../support/released.ts'
+import { createApp } from '../../support/cdk/cdk.ts'
+import { load, programsSince, type Untyped } from '../../support/project/released.ts'
 import { createWorld, logger, MINUTE, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })

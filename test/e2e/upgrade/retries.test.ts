@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { createRelay } from '../../../src/relay/index.ts'
 import { playFault, SHAPES, type Shape } from '../../model/routes/brief-fault.ts'
-import { load } from '../../support/released.ts'
+import { load } from '../../support/project/released.ts'
 
 it.each(Object.keys(SHAPES) as Shape[])(
   'with %s, relays that know no retries can share the queues with new ones during a fault',

@@ -1,9 +1,9 @@
 import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
-import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
-import { load, programsSince, RELEASES, type Release, since, type Untyped } from '../../support/released.ts'
-import { WATCHED_ALARMS } from '../../support/watched-alarms.ts'
+import { createApp, type Resource, someFunction } from '../../support/cdk/cdk.ts'
+import { WATCHED_ALARMS } from '../../support/cdk/watched-alarms.ts'
+import { load, programsSince, RELEASES, type Release, since, type Untyped } from '../../support/project/released.ts'
 
 async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
   const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { describe, expect, it, vi } from 'vitest'
-import { folderOf, load, programsSince, type Release } from '../../support/released.ts'
+import { folderOf, load, programsSince, type Release } from '../../support/project/released.ts'
 import { compareTypes, type Sources } from './compare-types.ts'
 import { DIFFERENCES } from './differences.ts'
 

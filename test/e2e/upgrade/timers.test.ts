@@ -1,6 +1,6 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { bothWaysSince, type Untyped } from '../../support/released.ts'
+import { bothWaysSince, type Untyped } from '../../support/project/released.ts'
 import { context, createWorld, logger, MINUTE, onDatabases, order } from './world.ts'
 
 /** Tests named timers and the SQS messages that the relay sends to itself. Release 1dce0ea introduced both. */

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { readWholeState, writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
-import { bothWaysSince, load, type Release } from '../../support/released.ts'
-import { through } from '../../support/through.ts'
+import { through } from '../../support/faults/through.ts'
+import { bothWaysSince, load, type Release } from '../../support/project/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 /** Sets up a system on release 4fcef0a in which three events of one group were lost in a queue purge. */

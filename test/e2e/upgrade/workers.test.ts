@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
-import { load, programsSince, type Release, type Untyped } from '../../support/released.ts'
+import { load, programsSince, type Release, type Untyped } from '../../support/project/released.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', undefined, undefined]
 

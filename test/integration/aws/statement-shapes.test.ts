@@ -14,10 +14,10 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { type CaseResult, checkStatements } from '../../e2e/deploy/assumptions.ts'
 import { shapeOf } from '../../e2e/deploy/statement-shape.ts'
-import { fastClient } from '../../support/fast-client.ts'
 import { orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { fastClient } from '../../support/services/fast-client.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const HOW_TO_ADD =
   'The product sends PartiQL that the first part of the deployment test does not try on AWS. For each statement below, add a line to ' +

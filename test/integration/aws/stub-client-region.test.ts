@@ -6,7 +6,7 @@ import { readStatus, verify } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { REGION } from '../../support/outbox-rows.ts'
-import { MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const events = [{ source: 'shop', type: 'order.placed', key: 'a', data: {} }]
 

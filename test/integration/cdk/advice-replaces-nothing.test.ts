@@ -8,7 +8,7 @@ import { Queue, type QueueProps } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
 import { type AddConsumerProps, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
 import { type HandlerOptions, on } from '../../../src/consumer/index.ts'
-import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
+import { createApp, type Resource, someFunction } from '../../support/cdk/cdk.ts'
 
 type Build = (stack: Stack) => unknown
 type ConsumerProps = Partial<AddConsumerProps>

@@ -4,9 +4,9 @@ import { Topic } from 'aws-cdk-lib/aws-sns'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
 import { METRICS, METRICS_NAMESPACE } from '../../../src/base/telemetry.ts'
-import { proves } from '../../support/cases.ts'
-import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
-import { WATCHED_ALARMS } from '../../support/watched-alarms.ts'
+import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
+import { WATCHED_ALARMS } from '../../support/cdk/watched-alarms.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const withCauses = (causes: boolean) =>
   synthesise((stack) => {

@@ -7,8 +7,8 @@ import { Duration } from 'aws-cdk-lib'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { askCloudWatch } from '../../../src/cli/oldest-message.ts'
 import { pause, readStatus } from '../../../src/ops/index.ts'
-import { createRecorder, startLossySystem } from '../../support/lossy-system.ts'
-import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
+import { consumerAlarm, goesOff, type Periods } from '../../support/cdk/queue-alarms.ts'
+import { createRecorder, startLossySystem } from '../../support/setups/lossy-system.ts'
 
 const series = (held: readonly number[], deleted: readonly number[]): Periods =>
   held.map((messages, n) => ({

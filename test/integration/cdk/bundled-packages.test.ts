@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { bundle } from '../../../functions/bundle.ts'
 import { zipFunction } from '../../../src/cli/template/zip.ts'
-import { bundleFunctions } from '../../support/bundle-functions.ts'
-import { createApp, ensureTemplates, someFunction } from '../../support/cdk.ts'
+import { bundleFunctions } from '../../support/cdk/bundle-functions.ts'
+import { createApp, ensureTemplates, someFunction } from '../../support/cdk/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 const DEPLOYED = ['relay', 'sweeper', 'verifier']

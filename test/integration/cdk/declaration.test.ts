@@ -7,8 +7,8 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { type AddConsumerProps, OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { on } from '../../../src/consumer/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
-import { deployedRoutes, parameterOf, type Resources, resourceNamed } from '../../support/routed-functions.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
+import { deployedRoutes, parameterOf, type Resources, resourceNamed } from '../../support/cdk/routed-functions.ts'
 
 const handle = (): void => {}
 const shipping = {

@@ -16,7 +16,7 @@ import {
   someFunction,
   synthesise,
   textOf,
-} from '../../support/cdk.ts'
+} from '../../support/cdk/cdk.ts'
 
 const A = { account: '111111111111', region: 'eu-central-1' }
 const B = { account: '222222222222', region: 'eu-central-1' }

@@ -6,9 +6,9 @@ import type { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { type AddConsumerProps, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
 import { type HandlerOptions, on } from '../../../src/consumer/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
+import { parameterOf } from '../../support/cdk/routed-functions.ts'
 import { gapsOf } from '../../support/gaps.ts'
-import { parameterOf } from '../../support/routed-functions.ts'
 
 const declare = (name: string, options: HandlerOptions = {}, more = {}) => ({
   name,

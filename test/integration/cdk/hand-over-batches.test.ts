@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { resourceOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 
 it("`reservedConcurrency: 10` limits the relay's internal SQS queue to two concurrent invocations", () => {
   const template = synthesise((stack) => {

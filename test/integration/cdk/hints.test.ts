@@ -3,7 +3,7 @@ import { Role } from 'aws-cdk-lib/aws-iam'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
-import { resourceOf, resourcesOf, synthesise } from '../../support/cdk.ts'
+import { resourceOf, resourcesOf, synthesise } from '../../support/cdk/cdk.ts'
 
 const MAPPING = 'AWS::Lambda::EventSourceMapping'
 

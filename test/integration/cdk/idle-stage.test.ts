@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { perMonth } from '../../lab/bench/simulated/dollars.ts'
 import { wiringOf } from '../../lab/bench/simulated/wiring.ts'
-import { resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 
 const IDLE = { metrics: false, alarms: false, dashboard: false } as const
 

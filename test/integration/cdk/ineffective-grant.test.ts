@@ -13,7 +13,7 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'eu-west-1' }
 const ARN = 'arn:aws:iam::111111111111:role/on-call'

@@ -17,7 +17,7 @@ import {
 } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 
 const timeout = Duration.seconds(30)
 const reserving = (stack: Stack, reserved?: number) =>

@@ -1,5 +1,5 @@
 import type { Template } from 'aws-cdk-lib/assertions'
-import { permissionsOf, resourceOf, resourcesOf, textOf } from '../../support/cdk.ts'
+import { permissionsOf, resourceOf, resourcesOf, textOf } from '../../support/cdk/cdk.ts'
 
 /** The environment variables of a function, as text. */
 export function environmentOf(template: Template, name: string): Record<string, string> {

@@ -12,8 +12,8 @@ import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
-import { deployedRoutes, type Resources, resourceNamed, variablesOf } from '../../support/routed-functions.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
+import { deployedRoutes, type Resources, resourceNamed, variablesOf } from '../../support/cdk/routed-functions.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const HINTS = ['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL']

@@ -22,7 +22,7 @@ import {
   TransactionalOutbox,
   type TransactionalOutboxProps,
 } from '../../../cdk/index.ts'
-import { createApp, resourceOf, resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { createApp, resourceOf, resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 const warningsOf = (stack: Stack, id: string): readonly string[] =>

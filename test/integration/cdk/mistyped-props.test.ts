@@ -3,7 +3,7 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 
 type Props = { readonly outbox?: object; readonly consumer?: object; readonly route?: object }
 

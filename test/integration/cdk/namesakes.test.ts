@@ -6,7 +6,7 @@ import type { CfnEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { type AddConsumerProps, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
 import { on } from '../../../src/consumer/index.ts'
-import { createApp, resourcesOf, someFunction, textOf } from '../../support/cdk.ts'
+import { createApp, resourcesOf, someFunction, textOf } from '../../support/cdk/cdk.ts'
 
 const [charge, confirm] = [on('order.placed', 'charge', () => {}), on('order.placed', 'confirm', () => {})]
 const shop = { name: 'shop', handlers: [charge, confirm] }

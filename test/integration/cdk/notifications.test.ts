@@ -11,7 +11,7 @@ import {
   TransactionalOutbox,
   type TransactionalOutboxProps,
 } from '../../../cdk/index.ts'
-import { createApp, resourcesOf, someFunction, statementsIn } from '../../support/cdk.ts'
+import { createApp, resourcesOf, someFunction, statementsIn } from '../../support/cdk/cdk.ts'
 
 const CLOUDWATCH = { Service: 'cloudwatch.amazonaws.com' }
 

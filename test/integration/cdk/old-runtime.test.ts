@@ -10,7 +10,7 @@ import {
 } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp } from '../../support/cdk.ts'
+import { createApp } from '../../support/cdk/cdk.ts'
 
 it('synthesis warns once of each producer and consumer whose Node.js runtime is below 22', () => {
   const stack = new Stack(createApp(), 'Stack')

@@ -5,7 +5,7 @@ import { Alias, Key } from 'aws-cdk-lib/aws-kms'
 import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { withinPolicyLimits } from '../../../cdk/operator-policies.ts'
-import { createApp, type Resource, someFunction, statementsIn, textOf } from '../../support/cdk.ts'
+import { createApp, type Resource, someFunction, statementsIn, textOf } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
 const FULL = Match.stringLikeRegexp('Divide the consumers among several roles')

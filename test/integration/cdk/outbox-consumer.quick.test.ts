@@ -5,7 +5,7 @@ import { type IFunction, Function as LambdaFunction } from 'aws-cdk-lib/aws-lamb
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { OutboxConsumer, type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
+import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 const withConsumer = (props: Partial<OutboxConsumerProps> = {}, timeout = Duration.seconds(3)) =>

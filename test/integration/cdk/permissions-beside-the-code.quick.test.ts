@@ -4,8 +4,8 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { OutboxConsumer } from '../../../cdk/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
-import { grantedTo, resourceName, synthesizeRoles } from '../../support/policies.ts'
+import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
+import { grantedTo, resourceName, synthesizeRoles } from '../../support/cdk/policies.ts'
 import { playRoles } from './play-roles.ts'
 
 const template = synthesizeRoles(createApp())

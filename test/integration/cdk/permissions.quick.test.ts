@@ -3,7 +3,7 @@ import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
-import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise, textOf } from '../../support/cdk.ts'
+import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise, textOf } from '../../support/cdk/cdk.ts'
 
 let template: Template
 beforeAll(() => {

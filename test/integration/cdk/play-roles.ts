@@ -13,7 +13,7 @@ import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.
 import { createFakeEventBridge, type LocalAws } from '../../../src/testing/index.ts'
 import { connectHints, createHintQueues } from '../../../src/testing/kit/local-hints.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
 import { asRole, recordRequests } from './record-requests.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: {} }

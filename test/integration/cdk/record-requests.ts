@@ -6,7 +6,7 @@ import { SNSClient } from '@aws-sdk/client-sns'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { vi } from 'vitest'
-import { neededFor } from '../../support/policies.ts'
+import { neededFor } from '../../support/cdk/policies.ts'
 
 const CLIENTS = {
   cloudwatch: CloudWatchClient,

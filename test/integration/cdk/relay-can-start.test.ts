@@ -22,7 +22,7 @@ import { readRelaySettings, relayEnvironment } from '../../../src/deployment/set
 import { compileRoutes } from '../../../src/relay/destinations.ts'
 import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
-import { createApp, synthesise } from '../../support/cdk.ts'
+import { createApp, synthesise } from '../../support/cdk/cdk.ts'
 
 const custom = (setting: object): OutboxDestination => ({ bind: () => setting as never })
 const withRoute = (to: (stack: Stack) => OutboxDestination) => () =>

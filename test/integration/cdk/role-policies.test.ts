@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { policyUse } from '../../../cdk/role-policies.ts'
 import { sampleOf } from '../../model/runs.ts'
-import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
+import { createApp, type Resource, someFunction } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
 const PSEUDO: Record<string, string> = { 'AWS::Partition': 'aws', 'AWS::URLSuffix': 'amazonaws.com' }

@@ -7,7 +7,7 @@ import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, type OutboxConsumerProps } from '../../../cdk/index.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 
 const queueOf = (stack: Stack, props: Partial<OutboxConsumerProps> = {}) =>
   new OutboxConsumer(stack, 'Consumer', { handler: someFunction(stack), ...props }).queue

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, resourcesOf, someFunction, synthesise } from '../../support/cdk.ts'
-import { readPages } from '../../support/pages.ts'
-import { grantedTo, synthesizeRoles } from '../../support/policies.ts'
+import { createApp, resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
+import { grantedTo, synthesizeRoles } from '../../support/cdk/policies.ts'
+import { readPages } from '../../support/project/pages.ts'
 
 const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
 const [, ...parts] = runbook.split(/^### /m)

@@ -9,7 +9,7 @@ import { AwsSolutionsChecks } from 'cdk-nag'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
-import { createApp, largestMemory, permissionsOf, someFunction } from '../../support/cdk.ts'
+import { createApp, largestMemory, permissionsOf, someFunction } from '../../support/cdk/cdk.ts'
 import { gapsOf } from '../../support/gaps.ts'
 
 let app: App

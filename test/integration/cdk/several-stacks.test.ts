@@ -4,8 +4,8 @@ import { User } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, permissionsOf, resourceOf, resourcesOf, someFunction } from '../../support/cdk.ts'
-import { grantedTo } from '../../support/policies.ts'
+import { createApp, permissionsOf, resourceOf, resourcesOf, someFunction } from '../../support/cdk/cdk.ts'
+import { grantedTo } from '../../support/cdk/policies.ts'
 import { environmentOf, relayMay } from './kit.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }

@@ -2,7 +2,7 @@ import { Stack } from 'aws-cdk-lib'
 import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, someFunction, synthesise } from '../../support/cdk.ts'
+import { createApp, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 it("only a destination with body: 'data' has that setting in the routes", () => {

@@ -4,9 +4,7 @@ import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, onTestFinished, vi } from 'vitest'
-import { ensureTemplates, statementsIn, textOf } from '../../support/cdk.ts'
-import { runCommand } from '../../support/command-line.ts'
-import { gapsIn } from '../../support/gaps.ts'
+import { ensureTemplates, statementsIn, textOf } from '../../support/cdk/cdk.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -14,7 +12,9 @@ import {
   type Resources,
   resourceNamed,
   variablesOf,
-} from '../../support/routed-functions.ts'
+} from '../../support/cdk/routed-functions.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { gapsIn } from '../../support/gaps.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-services/${name}.ts`)

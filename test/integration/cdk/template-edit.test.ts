@@ -1,5 +1,5 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk/cdk.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openProject } from './edit-kit.ts'
 

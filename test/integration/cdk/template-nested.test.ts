@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { afterEach, beforeAll, beforeEach, expect, inject, it } from 'vitest'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { upTo } from '../../support/up-to.ts'
 

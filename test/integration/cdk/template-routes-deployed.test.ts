@@ -9,10 +9,10 @@ import { afterAll, beforeAll, expect, inject, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { type LocalAws, processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { createHintQueues } from '../../../src/testing/kit/local-hints.ts'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk/cdk.ts'
+import { deployedText, type Resources, resourceNamed } from '../../support/cdk/routed-functions.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { deployedText, type Resources, resourceNamed } from '../../support/routed-functions.ts'
-import { serveParameters } from '../../support/system-with-cli.ts'
+import { serveParameters } from '../../support/setups/system-with-cli.ts'
 import { upTo } from '../../support/up-to.ts'
 
 /* Runs a template that has routes and no consumer on local services, with its own settings and zip files. */

@@ -6,8 +6,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { beforeAll, describe, expect, inject, it } from 'vitest'
 import { ACTIONS } from '../../../cdk/grants.ts'
-import { ensureTemplates, statementsIn } from '../../support/cdk.ts'
-import { runCommand } from '../../support/command-line.ts'
+import { ensureTemplates, statementsIn } from '../../support/cdk/cdk.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -15,7 +14,8 @@ import {
   type Resources,
   resourceNamed,
   variablesOf,
-} from '../../support/routed-functions.ts'
+} from '../../support/cdk/routed-functions.ts'
+import { runCommand } from '../../support/command-line.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const topic = { kind: 'sns-topic', name: 'visits', body: 'data', attributes: { country: 'data.country' } }

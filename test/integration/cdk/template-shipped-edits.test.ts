@@ -8,7 +8,7 @@ import type { TransactionalOutboxProps } from '../../../cdk/outbox/outbox-props.
 import { TemplateStack } from '../../../cdk/template/template-stack.ts'
 import type { Template } from '../../../src/cli/template/cloudformation.ts'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk/cdk.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openProject } from './edit-kit.ts'
 

@@ -7,7 +7,7 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { SnsDestination, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { referencesStackOf } from '../../../cdk/stacks.ts'
-import { createApp, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { createApp, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { upTo } from '../../support/up-to.ts'
 import { environmentOf, relayMay } from './kit.ts'
 

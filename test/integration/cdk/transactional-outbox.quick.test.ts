@@ -6,7 +6,7 @@ import { RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { EventBridgeDestination, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk.ts'
+import { resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 let template: Template

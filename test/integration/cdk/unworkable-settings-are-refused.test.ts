@@ -21,8 +21,8 @@ import {
   type RoutesFacts,
 } from '../../../cdk/rules.ts'
 import { omitUndefined } from '../../../src/base/members.ts'
-import { proves } from '../../support/cases.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const OUTBOX: OutboxFacts = {
   tableGiven: false,

@@ -3,7 +3,7 @@ import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
+import { createApp, type Resource, someFunction } from '../../support/cdk/cdk.ts'
 
 /**
  * The properties whose change makes CloudFormation replace a resource. A replaced table or queue would be empty, and a

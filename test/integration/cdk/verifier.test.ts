@@ -18,12 +18,12 @@ import {
   statementsIn,
   synthesise,
   textOf,
-} from '../../support/cdk.ts'
-import { awsError } from '../../support/faults.ts'
-import { LATER, startSystemWithVerifier } from '../../support/lossy-system.ts'
-import { neededFor, resourceName } from '../../support/policies.ts'
-import { DAY } from '../../support/system.ts'
-import { through } from '../../support/through.ts'
+} from '../../support/cdk/cdk.ts'
+import { neededFor, resourceName } from '../../support/cdk/policies.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { through } from '../../support/faults/through.ts'
+import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
+import { DAY } from '../../support/setups/system.ts'
 
 const withVerify = (verify: boolean): Template =>
   synthesise((stack) => {

@@ -7,7 +7,7 @@ import { SnsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { processFunction, startLocalAws } from '../../../src/testing/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { ensureBundles, resourceOf, synthesise } from '../../support/cdk.ts'
+import { ensureBundles, resourceOf, synthesise } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 const WRAPPER = '/opt/nodejs/node_modules/datadog-lambda-js/handler.handler'

@@ -3,9 +3,9 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE } from '../../support/system.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { MINUTE } from '../../support/setups/system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

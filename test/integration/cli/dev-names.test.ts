@@ -4,8 +4,8 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { CONSUMERS_VARIABLE, consumerEnvironment, DEV_VARIABLE } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { createAppTables } from '../../support/app-tables.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { createAppTables } from '../../support/services/app-tables.ts'
 
 it("under `dev`, CLI commands accept a consumer's file name in place of the consumer name", async () => {
   await using aws = await startLocalAws()

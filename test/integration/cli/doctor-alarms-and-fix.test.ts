@@ -6,7 +6,7 @@ import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
 import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
 import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
 import { checkQueueMappings } from '../../../src/ops/doctor/check-mappings.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
 
 afterEach(() => vi.restoreAllMocks())
 

@@ -26,10 +26,10 @@ import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } from '../../../src/table/definition.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
-import { someFunction, synthesise, textOf } from '../../support/cdk.ts'
+import { someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
-import { serveParameters } from '../../support/system-with-cli.ts'
-import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
+import { serveParameters } from '../../support/setups/system-with-cli.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 let world: TablesAndQueues
 beforeAll(async () => {

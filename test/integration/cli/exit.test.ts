@@ -11,7 +11,7 @@ import type { DynamoItem } from '../../../src/testing/dynamodb/dynamo-values.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { orderedRow, relayedRow } from '../../support/outbox-rows.ts'
-import { startTablesAndQueues } from '../../support/tables-and-queues.ts'
+import { startTablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 const BIN = join(import.meta.dirname, '../../../src/cli/bin.ts')
 const TABLE = ['--outbox-table', 'outbox']

@@ -8,7 +8,7 @@ import { render } from '../../../src/cli/report.ts'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { awsError, networkError } from '../../support/faults.ts'
+import { awsError, networkError } from '../../support/faults/faults.ts'
 import { freePort } from '../../support/free-port.ts'
 
 /** A fake AWS endpoint that returns `answer` for every request. */

@@ -20,7 +20,7 @@ import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } fr
 import { createQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { HANG_MS } from '../../support/hang.ts'
-import { startTablesAndQueues } from '../../support/tables-and-queues.ts'
+import { startTablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 const ITEM = { pk: 'coupon', sk: '1', id: '1', expires: 4_000_000_000 }
 const withoutIndex = ({ index: _, ...rest }: TableDefinition): TableDefinition => rest

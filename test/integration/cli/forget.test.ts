@@ -3,10 +3,10 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { DAY, MINUTE } from '../../support/system.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
-import { openWiredShop, WHY } from '../../support/wired-shop.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { DAY, MINUTE } from '../../support/setups/system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
+import { openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -2,7 +2,7 @@ import { CreateTableCommand, DescribeTableCommand, PutItemCommand, ScanCommand }
 import { afterAll, expect, it } from 'vitest'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
 
 const { client, endpoint, tableName, stop } = await startDynamo()
 afterAll(stop)

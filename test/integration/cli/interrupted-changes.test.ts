@@ -8,9 +8,9 @@ import { on } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, readStatus, verify } from '../../../src/ops/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { type Fate, openGate } from '../../support/slow-aws.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { type Fate, openGate } from '../../support/faults/slow-aws.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

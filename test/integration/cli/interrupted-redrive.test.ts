@@ -3,8 +3,8 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { startSystem } from '../../support/system.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { startSystem } from '../../support/setups/system.ts'
 
 it('a redrive whose send is cut off after Ctrl-C says so, and a second run finishes it', async () => {
   const engine = await startDynamo()

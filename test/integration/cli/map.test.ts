@@ -15,7 +15,7 @@ import { whoGets } from '../../../src/ops/map/who-gets.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { startLossySystem } from '../../support/lossy-system.ts'
+import { startLossySystem } from '../../support/setups/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const rowsIn = (out: string) =>

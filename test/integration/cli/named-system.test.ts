@@ -7,8 +7,8 @@ import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters
 import { pause } from '../../../src/ops/pause/pause.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { serveParameters, startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { serveParameters, startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

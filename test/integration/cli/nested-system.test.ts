@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { beginCommand } from '../../../src/cli/client-settings.ts'
 import { findSystem } from '../../../src/cli/find-system.ts'
 import type { Io } from '../../../src/cli/io.ts'
-import { serveParameters } from '../../support/system-with-cli.ts'
+import { serveParameters } from '../../support/setups/system-with-cli.ts'
 
 const NESTED = 'shop-Outbox-1A2B3C4D5E6F7'
 const PROD = 'shop-prod-Outbox-ZYXWVUTSRQPO'

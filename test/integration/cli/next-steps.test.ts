@@ -2,8 +2,8 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { startSystem } from '../../support/system.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { startSystem } from '../../support/setups/system.ts'
 
 it('the CLI keeps --system and --region in suggested commands', async () => {
   const engine = await startDynamo()

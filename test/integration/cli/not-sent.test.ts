@@ -12,10 +12,10 @@ import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { awsError } from '../../support/faults.ts'
-import { silent } from '../../support/pipeline.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { silent } from '../../support/setups/pipeline.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const dynamo = await startDynamo()
 afterAll(dynamo.stop)

@@ -5,11 +5,11 @@ import { redrive } from '../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
-import { silent } from '../../support/pipeline.ts'
-import { MINUTE, type Service } from '../../support/system.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { silent } from '../../support/setups/pipeline.ts'
+import { MINUTE, type Service } from '../../support/setups/system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const dynamo = await startDynamo()
 afterAll(dynamo.stop)

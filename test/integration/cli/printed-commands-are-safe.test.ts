@@ -6,10 +6,10 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { pause, readStatus, replay } from '../../../src/ops/index.ts'
 import { sampleOf } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { HARMFUL } from '../../support/pages.ts'
-import { MINUTE, startSystem, type TestSystem } from '../../support/system.ts'
-import { serveParameters, startSystemWithCli } from '../../support/system-with-cli.ts'
+import { HARMFUL } from '../../support/project/pages.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { MINUTE, startSystem, type TestSystem } from '../../support/setups/system.ts'
+import { serveParameters, startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

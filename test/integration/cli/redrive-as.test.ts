@@ -2,9 +2,9 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { readSection } from '../../support/pages.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { readSection } from '../../support/project/pages.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

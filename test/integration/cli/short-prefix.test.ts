@@ -5,8 +5,8 @@ import type { NewEvent } from '../../../src/event/event.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

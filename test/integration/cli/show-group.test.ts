@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process'
 import { afterAll, expect, it } from 'vitest'
 import { runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/dynamo.ts'
-import { createRecorder } from '../../support/lossy-system.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { createRecorder } from '../../support/setups/lossy-system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const engine = await startDynamo()
 afterAll(engine.stop)

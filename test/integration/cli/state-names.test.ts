@@ -6,8 +6,8 @@ import { on, retryLater } from '../../../src/consumer/index.ts'
 import { listRows } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -5,8 +5,8 @@ import { findEvents } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { discard, forget, listDeadLetters, listRetries, redrive, replay, showEvent } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 let world: TablesAndQueues
 let where: readonly string[]

@@ -3,9 +3,9 @@ import { consentToScan } from '../../../src/cli/render.ts'
 import { describeVerified } from '../../../src/cli/render-verified.ts'
 import { render } from '../../../src/cli/report.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { createRecorder } from '../../support/lossy-system.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { createRecorder } from '../../support/setups/lossy-system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningConsole, serveConsole } from '../../../src/console/serve.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', key: 'order/1', group: 'customer-1', data: { item: 'tea' } }
 

@@ -4,7 +4,7 @@ import { Table } from 'aws-cdk-lib/aws-dynamodb'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { permissionsOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { permissionsOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
 const source = (path: string) => `'${new URL(`../../../src/${path}`, import.meta.url)}'`

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findGroups, readGroup } from '../../../src/console/views/groups.ts'
-import { createRecorder, startLossySystem } from '../../support/lossy-system.ts'
-import { deny } from '../../support/through.ts'
+import { deny } from '../../support/faults/through.ts'
+import { createRecorder, startLossySystem } from '../../support/setups/lossy-system.ts'
 
 const GROUP = { source: 'Web Shop', group: 'São Paulo/9' }
 

@@ -8,7 +8,7 @@ import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
-import { startLossySystem } from '../../support/lossy-system.ts'
+import { startLossySystem } from '../../support/setups/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const paid = { source: 'payment', type: 'order.paid', data: {} }

@@ -3,7 +3,7 @@ import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.
 import { serveConsole } from '../../../src/console/serve.ts'
 import type { ApiResponses } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { LATER, startSystemWithVerifier } from '../../support/lossy-system.ts'
+import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
 
 const host = '127.0.0.1:4870'
 const SHOWN = {

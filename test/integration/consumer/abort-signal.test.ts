@@ -5,7 +5,7 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { withEarlyTimeout } from '../../../src/consumer/middy.ts'
 import { beginInvocation } from '../../../src/handler/task/invocation.ts'
 import { startTimeLimit } from '../../../src/handler/timeout/time-limit.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that has returned', (options) => {
   /** Starts an invocation in which two events are handled. If `hangs`, a third waits for its signal. */

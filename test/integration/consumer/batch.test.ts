@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 import {
   createConsumerKit,
   FUNCTION_MS,
@@ -11,7 +11,7 @@ import {
   type KitOptions,
   LEASE_MS,
   START,
-} from '../../support/consumer-kit.ts'
+} from '../../support/setups/consumer-kit.ts'
 
 const never = new Promise<never>(() => {})
 const numberOf = (event: Event): number => (event.data as { n: number }).n

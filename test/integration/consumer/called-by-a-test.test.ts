@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
-import { bodyOf, createConsumerKit, START } from '../../support/consumer-kit.ts'
+import { bodyOf, createConsumerKit, START } from '../../support/setups/consumer-kit.ts'
 
 const Records = [1, 2].map((n) => sqsRecord({ body: bodyOf({ n }), groupId: `g${n}`, sentAt: START }))
 

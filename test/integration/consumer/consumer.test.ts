@@ -6,7 +6,7 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
 import { type Around, on } from '../../../src/handler/define/handler.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
-import { createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
+import { createConsumerKit, FUNCTION_MS } from '../../support/setups/consumer-kit.ts'
 
 const OrderPlaced = defineEvent({
   type: 'order.placed',

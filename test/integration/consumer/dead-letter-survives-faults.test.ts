@@ -1,8 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, refused, unanswered, type WireFault } from '../../support/wire.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
+import { asks, atEachRequest, followedBy, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
+import {
+  ANN,
+  DAY,
+  fail,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  type Run,
+  type WiredShop,
+} from '../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 const followUp = ({ event, ctx }: Run) =>

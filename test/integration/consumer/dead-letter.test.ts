@@ -7,9 +7,9 @@ import { readPartition } from '../../../src/ledger/store/dynamo-reads.ts'
 import { toTombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { describeOnBoth } from '../../support/both-dynamos.ts'
-import { HELD_MS } from '../../support/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+import { describeOnBoth } from '../../support/services/both-dynamos.ts'
+import { HELD_MS } from '../../support/setups/consumer-kit.ts'
+import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
 
 const EVENT = { group: 'ada', n: 1 }
 

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { afterEach, expect, it, vi } from 'vitest'
 import { type Consumer, createConsumer, on } from '../../../src/consumer/index.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => vi.unstubAllEnvs())
 

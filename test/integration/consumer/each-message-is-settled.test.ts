@@ -2,9 +2,9 @@ import { SendMessageCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { OutboxError, permanentError } from '../../../src/base/errors.ts'
 import { type Handler, type HandlerContext, type HandlerOptions, on } from '../../../src/handler/define/handler.ts'
-import { proves } from '../../support/cases.ts'
-import { bodyOf, createConsumerKit, FUNCTION_MS, rowNames, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
+import { proves } from '../../support/project/cases.ts'
+import { bodyOf, createConsumerKit, FUNCTION_MS, rowNames, START } from '../../support/setups/consumer-kit.ts'
 
 const EVENT = { group: 'a', n: 1 } as const
 

@@ -6,8 +6,8 @@ import type { Event, NewEvent } from '../../../src/event/event.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'
 import { createFakeDynamo, sqsRecord } from '../../../src/testing/index.ts'
-import { createConsumerKit, START } from '../../support/consumer-kit.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { createConsumerKit, START } from '../../support/setups/consumer-kit.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const cloudEvent = (more: object = {}, data = '{}') =>
   `${JSON.stringify({ specversion: '1.0', id: 'e-1', source: 'scale', type: 'weighed', ...more }).slice(0, -1)},"data":${data}}`

@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { discard, redrive } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, precededBy, refused } from '../../support/wire.ts'
-import { ANN, fail, HOUR, MINUTE, openWiredShop, type Run, WHY, type WiredShop } from '../../support/wired-shop.ts'
+import { asks, atEachRequest, precededBy, refused } from '../../support/faults/wire.ts'
+import {
+  ANN,
+  fail,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  type Run,
+  WHY,
+  type WiredShop,
+} from '../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 

@@ -1,7 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { encodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { discard, forget, redrive, replay } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, precededBy, refused, unanswered, type WireFault } from '../../support/wire.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  refused,
+  unanswered,
+  type WireFault,
+} from '../../support/faults/wire.ts'
 import {
   ANN,
   DAY,
@@ -12,7 +20,7 @@ import {
   openWiredShop,
   WHY,
   type WiredShop,
-} from '../../support/wired-shop.ts'
+} from '../../support/setups/wired-shop.ts'
 
 const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { OutboxError, permanentError } from '../../../src/base/errors.ts'
 import { sha256 } from '../../../src/event/event.ts'
 import { type Handler, type HandlerContext, type HandlerOptions, on } from '../../../src/handler/define/handler.ts'
-import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
+import { createConsumerKit, type KitOptions, START } from '../../support/setups/consumer-kit.ts'
 
 /** Tests the metrics and log lines that an on-call engineer relies on. */
 

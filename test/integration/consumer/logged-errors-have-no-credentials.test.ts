@@ -8,8 +8,8 @@ import { instrumentConsumer } from '../../../functions/middleware.ts'
 import { OutboxError } from '../../../src/base/errors.ts'
 import { consoleLogger } from '../../../src/base/telemetry.ts'
 import { createConsumer, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { listenToOutput } from '../../support/output.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => vi.restoreAllMocks())
 

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { type Decode, readMessage } from '../../../src/consumer/message.ts'
 import { encodeRerun } from '../../../src/event/codec.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
-import { proves } from '../../support/cases.ts'
-import { bodyOf, rowNames, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
+import { proves } from '../../support/project/cases.ts'
+import { bodyOf, rowNames, START } from '../../support/setups/consumer-kit.ts'
 
 const EVENT = { group: 'order-1', n: 3 }
 const body = bodyOf(EVENT)

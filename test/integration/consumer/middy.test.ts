@@ -5,8 +5,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { instrumentConsumer } from '../../../functions/middleware.ts'
 import { EXIT_HOOK_KEY } from '../../../src/consumer/exit.ts'
 import { type Consumer, createConsumer, on, permanentError } from '../../../src/consumer/index.ts'
-import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
 import { listenToOutput } from '../../support/output.ts'
+import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()

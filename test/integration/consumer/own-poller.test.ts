@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import type { Consumer } from '../../../src/consumer/consumer.ts'
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import { on } from '../../../src/handler/define/handler.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 function setUp(change: (record: SqsRecord) => object = () => ({}), handle = (): void => {}) {
   const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', handle)] })

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { inProcess } from '../../../src/testing/lambda/function.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
-import { createConsumerKit, type KitOptions, type TestEvent } from '../../support/consumer-kit.ts'
+import { createConsumerKit, type KitOptions, type TestEvent } from '../../support/setups/consumer-kit.ts'
 
 type Script = { readonly ms?: number; readonly fails?: boolean }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 it('a consumer that cannot hide its batches handles them, and warns once', async () => {
   const kit = createConsumerKit({ handlers: [on('order.placed', 'ship', () => {})] })

@@ -3,7 +3,7 @@ import { type Consumer, createConsumer, on } from '../../../src/consumer/index.t
 import { consumerEnvironment, expandSettings } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 const SETTINGS = { LEDGER_TABLE: 'ledger', DEAD_LETTER_QUEUE_URL: 'https://sqs.invalid/0/dead', OUTBOX_TABLE: 'outbox' }
 const OUTBOX_CONSUMER = JSON.stringify(SETTINGS)

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createLetters, type Letters } from '../../../src/ledger/dead-letters/letters.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
-import { createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
+import { createConsumerKit, FUNCTION_MS } from '../../support/setups/consumer-kit.ts'
 
 const PAST_DEADLINE_MS = FUNCTION_MS - 500
 const event = (n: number) => ({ group: 'g', n })

@@ -15,8 +15,8 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
-import { proves } from '../../support/cases.ts'
-import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
+import { proves } from '../../support/project/cases.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/services/given-sqs.ts'
 
 type Subject = {
   readonly queue: ConsumerQueue

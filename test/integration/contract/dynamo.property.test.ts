@@ -12,7 +12,7 @@ import fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { runs } from '../../model/runs.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import {
   attributes,
   condition,
@@ -22,7 +22,7 @@ import {
   parametersOf,
   SCALARS,
   update,
-} from '../../support/dynamo-requests.ts'
+} from '../../support/services/dynamo-requests.ts'
 
 /** Sends generated requests to the in-memory fake and to the engine, and expects the same responses and items. */
 

@@ -14,7 +14,7 @@ import {
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 
 /** Sends the same requests to the in-memory fake and to a DynamoDB emulator, and expects the same responses. */
 

@@ -8,9 +8,9 @@ import { createLedger, earlyClaimWritesOf, fromItem } from '../../../src/ledger/
 import { type LedgerKey, NEVER_DUE } from '../../../src/ledger/format/ledger-row.ts'
 import type { ClaimOutcome } from '../../../src/ledger/ledger.ts'
 import { transact } from '../../../src/ledger/store/dynamo-transactions.ts'
-import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
+import { proves } from '../../support/project/cases.ts'
+import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 const KEEP_SECONDS = 30 * 86_400
 const LEASE_MS = 60_000

@@ -9,10 +9,10 @@ import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
-import { proves } from '../../support/cases.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
-import { createFakeTopic } from '../../support/fake-topic.ts'
-import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createFakeTopic } from '../../support/services/fake-topic.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/services/given-sqs.ts'
 
 /**
  * A publisher under test. The same contract is checked against the fake queue of the relay tests, fake and emulated

@@ -12,11 +12,11 @@ import { transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { type ExpectedRow, guardedStatement, guardedUpdate } from '../../../src/table/guard.ts'
-import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { testClock } from '../../support/clock.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE, startSystem } from '../../support/system.ts'
-import { through } from '../../support/through.ts'
+import { through } from '../../support/faults/through.ts'
+import { describeOnBoth } from '../../support/services/both-dynamos.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { MINUTE, startSystem } from '../../support/setups/system.ts'
 
 describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => {
   const KEY = { pk: 'K#shop/a', sk: '-' }

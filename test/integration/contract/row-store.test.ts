@@ -5,8 +5,8 @@ import { createHeartbeatStore, type HeartbeatStore } from '../../../src/relay/sw
 import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
 import { type RowImage, storedIdOf } from '../../../src/table/read-row.ts'
 import type { RowStore } from '../../../src/table/row-store.ts'
-import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, sk, unorderedRow } from '../../support/outbox-rows.ts'
+import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 /** Tests the outbox table operations that the relay and the sweeper rely on. */
 describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (open) => {

@@ -11,7 +11,7 @@ import {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
-import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/services/given-sqs.ts'
 
 /**
  * An SQS implementation under test: the fake, the test kit's emulator, or the server at `CONTRACT_SQS_URL`. All must show

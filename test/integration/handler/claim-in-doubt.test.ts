@@ -1,7 +1,7 @@
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
-import { asks } from '../../support/wire.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { asks } from '../../support/faults/wire.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 /** Rejects with the error that the real SDK makes of this response. */
 function failWith(statusCode: number, body: string): Promise<unknown> {

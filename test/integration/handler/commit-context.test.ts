@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { OutboxError } from '../../../src/base/errors.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import type { CommitOutcome } from '../../../src/outbox/commit.ts'
-import { proves } from '../../support/cases.ts'
-import { createConsumerKit, type FakeCommitter } from '../../support/consumer-kit.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createConsumerKit, type FakeCommitter } from '../../support/setups/consumer-kit.ts'
 
 const EVENT = { group: 'a', n: 1 } as const
 const cause = new Error('socket hang up')

@@ -9,12 +9,12 @@ import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
-import { proves } from '../../support/cases.ts'
-import { bodyOf, rowNames, type TestEvent } from '../../support/consumer-kit.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { addFaults, type Faults, networkError } from '../../support/faults.ts'
+import { addFaults, type Faults, networkError } from '../../support/faults/faults.ts'
 import { eventId } from '../../support/identity.ts'
-import { silent } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { bodyOf, rowNames, type TestEvent } from '../../support/setups/consumer-kit.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 let dynamo: TestDynamo
 let faults: Faults

@@ -7,7 +7,7 @@ import type { Task } from '../../../src/handler/task/task.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
 import { testClock } from '../../support/clock.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 const NOW = 1_800_000_000_000
 const claim = {

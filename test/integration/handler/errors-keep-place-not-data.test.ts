@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { consoleLogger } from '../../../src/base/telemetry.ts'
 import { type ConsumerOptions, type HandleFunction, on } from '../../../src/consumer/index.ts'
-import { createFailureKit } from '../../support/failure-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 async function fail(handle: HandleFunction, consumer: Partial<ConsumerOptions> = {}) {
   const kit = createFailureKit({ handlers: [on('order.placed', 'pay', handle)], consumer })

@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import type { NewEvent } from '../../../src/index.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
-import { START } from '../../support/consumer-kit.ts'
-import { createFailureKit } from '../../support/failure-kit.ts'
+import { START } from '../../support/setups/consumer-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 const NEXT = { source: 'shop', type: 'order.placed', data: {} }
 

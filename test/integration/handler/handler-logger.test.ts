@@ -8,9 +8,9 @@ import { consoleLogger, type Logger } from '../../../src/base/telemetry.ts'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { type HandleFunction, on } from '../../../src/consumer/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
-import { throwError } from '../../support/faults.ts'
+import { throwError } from '../../support/faults/faults.ts'
 import { eventId } from '../../support/identity.ts'
+import { createConsumerKit, rowNames } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()

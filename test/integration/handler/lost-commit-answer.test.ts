@@ -5,7 +5,7 @@ import { processOnce } from '../../../src/handler/process-once.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { addFaults, awsError, networkError } from '../../support/faults.ts'
+import { addFaults, awsError, networkError } from '../../support/faults/faults.ts'
 
 it.each([
   ['first', 0],

@@ -7,8 +7,8 @@ import { readWiring } from '../../../src/ops/wiring/wiring.ts'
 import { rowOf } from '../../model/simulator/edges.ts'
 import type { Fault } from '../../model/simulator/faults.ts'
 import { MINUTE, openSite, type Runner } from '../../model/simulator/site.ts'
-import { createFailureKit } from '../../support/failure-kit.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 const handler = (name: string, type = 't'): Handler => on(type, name, () => {})
 

@@ -3,7 +3,7 @@ import { Logger } from '@aws-lambda-powertools/logger'
 import { pino } from 'pino'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { type HandlerContext, on } from '../../../src/consumer/index.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
 /** Runs a handler with a Lambda context that has a secret and a cycle. */
 async function handle() {

@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
-import { createConsumerKit, START } from '../../support/consumer-kit.ts'
+import { createConsumerKit, START } from '../../support/setups/consumer-kit.ts'
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 

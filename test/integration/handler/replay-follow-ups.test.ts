@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { redrive, replay } from '../../../src/ops/index.ts'
+import { ANN, DAY, fail, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { ANN, DAY, fail, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
 
 const TableName = 'orders'
 const SOURCE = { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, again: true, ...ANN }

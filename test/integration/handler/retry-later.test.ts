@@ -10,10 +10,10 @@ import {
 } from '../../../src/consumer/index.ts'
 import { endPause, listPauses, setPause } from '../../../src/ledger/pauses/dynamo-pauses.ts'
 import { runs, volume } from '../../model/runs.ts'
-import { describeOnBoth } from '../../support/both-dynamos.ts'
-import { START } from '../../support/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/failure-kit.ts'
-import { withoutManifests } from '../../support/ledger-rows.ts'
+import { describeOnBoth } from '../../support/services/both-dynamos.ts'
+import { withoutManifests } from '../../support/services/ledger-rows.ts'
+import { START } from '../../support/setups/consumer-kit.ts'
+import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
 
 const HOUR = 3_600_000
 

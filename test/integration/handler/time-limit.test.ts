@@ -3,7 +3,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { nextImmediate, systemClock } from '../../../src/base/clock.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { watchEventLoop } from '../../../src/handler/timeout/event-loop-lag.ts'
-import { createConsumerKit, START } from '../../support/consumer-kit.ts'
+import { createConsumerKit, START } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => {
   vi.useRealTimers()

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { type Commit, on } from '../../../src/consumer/index.ts'
-import { createFailureKit } from '../../support/failure-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 const put = (pk: string, more = {}) => [
   { Put: { TableName: 'outbox', Item: { pk: { S: pk }, sk: { S: '-' } }, ...more } },

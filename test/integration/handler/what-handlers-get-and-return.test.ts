@@ -11,9 +11,9 @@ import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
-import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
-import { throwError } from '../../support/faults.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { throwError } from '../../support/faults/faults.ts'
+import { createConsumerKit, type KitOptions, START } from '../../support/setups/consumer-kit.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const EVENT = { n: 1 }
 const later = () => retryLater({ seconds: 30 })

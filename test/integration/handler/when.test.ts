@@ -6,8 +6,8 @@ import { describeState } from '../../../src/console/views/describe-state.ts'
 import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent, type Event } from '../../../src/index.ts'
 import * as ops from '../../../src/ops/index.ts'
-import { openFanOut } from '../../support/fan-out.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+import { openFanOut } from '../../support/setups/fan-out.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 function open(when: (event: Event) => unknown, more = {}): WiredShop {
   const shop = openWiredShop({ handler: { when: when as () => boolean, ...more } })

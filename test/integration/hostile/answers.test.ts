@@ -9,10 +9,10 @@ import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.
 import { createRelay } from '../../../src/relay/relay.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
 import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
-import { silent } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 import { SECRET, THROWN, textOf } from './hostile-things.ts'
 
 /**

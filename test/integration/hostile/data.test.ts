@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { jsonText } from '../../../src/event/json.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 import { fail, SECRET, untouchable } from './hostile-things.ts'
 
 /**

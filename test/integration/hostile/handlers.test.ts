@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { defineEvent, type StandardSchema } from '../../../src/event/define-event.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 import { fail, SECRET, THROWN, textOf, thenable, untouchable } from './hostile-things.ts'
 
 const POISON = { group: 'a', n: 1, data: { card: SECRET } }

@@ -7,8 +7,8 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
-import { proves } from '../../support/cases.ts'
-import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
+import { proves } from '../../support/project/cases.ts'
+import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/setups/consumer-kit.ts'
 import { SECRET, textOf } from './hostile-things.ts'
 
 const GOOD = { n: 1 }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Publisher } from '../../../src/relay/destinations.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
 
 const ROWS = [unorderedRow('k1'), unorderedRow('k2'), orderedRow('g', 1), orderedRow('g', 2)]

@@ -5,10 +5,10 @@ import { readRecord, type StreamRecord } from '../../../src/relay/stream-record.
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
-import { proves } from '../../support/cases.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, REGION, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, numbered } from '../../support/relay-world.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld, numbered } from '../../support/setups/relay-world.ts'
 import { fail } from './hostile-things.ts'
 
 const GOOD = unorderedRow('good')

@@ -5,7 +5,6 @@ import { outgoingMessage } from '../../../src/relay/destinations.ts'
 import { type Attribute, parseRow, type RowImage } from '../../../src/table/read-row.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
-import { proves } from '../../support/cases.ts'
 import { eventId } from '../../support/identity.ts'
 import {
   deadRow,
@@ -17,7 +16,8 @@ import {
   stateOf,
   unorderedRow,
 } from '../../support/outbox-rows.ts'
-import { createRelayWorld, type RelayWorld } from '../../support/relay-world.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createRelayWorld, type RelayWorld } from '../../support/setups/relay-world.ts'
 import { textOf } from './hostile-things.ts'
 
 const HOUR = 3_600_000

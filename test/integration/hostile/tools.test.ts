@@ -3,7 +3,7 @@ import { consoleLogger, type Logger, type Telemetry } from '../../../src/base/te
 import { type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import { on } from '../../../src/handler/define/handler.ts'
-import { createConsumerKit } from '../../support/consumer-kit.ts'
+import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
 
 const EVENTS = [

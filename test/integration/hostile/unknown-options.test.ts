@@ -7,7 +7,7 @@ import { createPublisher } from '../../../src/relay/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import build from '../../../tsdown.config.ts'
-import { createApp, someFunction } from '../../support/cdk.ts'
+import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 
 /**
  * An exported function. This test discovers all exports automatically, and passes an unknown option as the first

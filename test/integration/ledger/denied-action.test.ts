@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { processOnce } from '../../../src/consumer/index.ts'
-import { awsError } from '../../support/faults.ts'
-import { asks, type WireFault } from '../../support/wire.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { asks, type WireFault } from '../../support/faults/wire.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const CLAIM = asks('BatchExecuteStatement', 'INSERT')
 const EVENT = { consumer: 'c', handler: 'pay', eventId: 'e-1' }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { discard, forget, redrive } from '../../../src/ops/index.ts'
-import { asks, type Request, readsIndex, type WireFault } from '../../support/wire.ts'
-import { ANN, HOUR, openWiredShop, WHY } from '../../support/wired-shop.ts'
+import { asks, type Request, readsIndex, type WireFault } from '../../support/faults/wire.ts'
+import { ANN, HOUR, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 const isRead = (request: Request): boolean => /Get|Query/.test(request.action) && !readsIndex(request)
 

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createClaimer, runWorker } from '../../../src/worker/index.ts'
-import { asks, createWire } from '../../support/wire.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { asks, createWire } from '../../support/faults/wire.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const Message = "not authorized to perform: dynamodb:PartiQLInsert for 'ann@example.com'"
 const refusal = async () => ({ Responses: [{ Error: { Code: 'AccessDenied', Message } }] })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { discard, forget, pause, redrive, replay, resume, showEvent, showGroup } from '../../../src/ops/index.ts'
-import { openWiredShop, WHY } from '../../support/wired-shop.ts'
+import { openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
 const KEY = { source: 'shop', key: '1' }

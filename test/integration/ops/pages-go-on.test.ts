@@ -15,9 +15,17 @@ import {
 } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createTableInput, OUTBOX_TABLE } from '../../../src/table/definition.ts'
-import { openCampaign, openDeadCampaign } from '../../support/campaign.ts'
-import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../support/wire.ts'
-import { ANN, DAY, entriesRefused, HOUR, MINUTE, WHY, type WiredShop } from '../../support/wired-shop.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  readsIndex,
+  refused,
+  unanswered,
+} from '../../support/faults/wire.ts'
+import { openCampaign, openDeadCampaign } from '../../support/setups/campaign.ts'
+import { ANN, DAY, entriesRefused, HOUR, MINUTE, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const pagesOf = (handler: string, ...pages: number[]) => pages.map((page) => `${handler} ${page}`)
 const ALL = pagesOf('fan', 1, 2, 3, 4, 5)

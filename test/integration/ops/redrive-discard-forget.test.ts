@@ -5,13 +5,13 @@ import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { forget } from '../../../src/ops/forget/forget.ts'
 import { showEvent } from '../../../src/ops/show/show-event.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { proves } from '../../support/cases.ts'
-import { bodyOf, rowNames } from '../../support/consumer-kit.ts'
 import { sendLetter } from '../../support/dead-letters.ts'
-import { addFaults } from '../../support/faults.ts'
+import { addFaults } from '../../support/faults/faults.ts'
 import { eventId } from '../../support/identity.ts'
 import { orderedRow, relayedRow, row, unorderedRow } from '../../support/outbox-rows.ts'
-import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
+import { proves } from '../../support/project/cases.ts'
+import { bodyOf, rowNames } from '../../support/setups/consumer-kit.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 let world: TablesAndQueues
 beforeEach(async () => {

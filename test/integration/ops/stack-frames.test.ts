@@ -4,7 +4,7 @@ import { render } from '../../../src/cli/report.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { showEvent } from '../../../src/ops/index.ts'
 import { userFrames } from '../../../src/ops/show/frame-text.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 it.each([
   ['at once', () => Promise.reject(new Error('no'))],

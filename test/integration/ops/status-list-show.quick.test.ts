@@ -4,10 +4,10 @@ import { resolveIds } from '../../../src/ops/find/resolve-ids.ts'
 import { listRows } from '../../../src/ops/show/list-rows.ts'
 import { showEvent } from '../../../src/ops/show/show-event.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
-import { bodyOf } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
+import { bodyOf } from '../../support/setups/consumer-kit.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
 let world: TablesAndQueues
 beforeEach(async () => {

@@ -3,8 +3,8 @@ import { explainError } from '../../../src/cli/explain-error.ts'
 import { createLedger, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { awsError } from '../../support/faults.ts'
-import { through } from '../../support/through.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { through } from '../../support/faults/through.ts'
 
 const reason = 'UnknownOperationException'
 const client = through(createFakeDynamo().client, ({ name }, send) =>

@@ -5,9 +5,9 @@ import type { EventKey, NewEvent } from '../../../src/event/event.ts'
 import type { AttributeWrite, TransactionInput } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox, type Transaction } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey, rowState, scheduledShard } from '../../../src/table/row.ts'
-import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { type TestClock, testClock } from '../../support/clock.ts'
-import { networkError } from '../../support/faults.ts'
+import { networkError } from '../../support/faults/faults.ts'
+import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 const REGION = 'us-east-1'
 const HOUR = 3_600_000

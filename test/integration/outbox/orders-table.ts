@@ -11,8 +11,8 @@ import type { ClientKind, ClientWrite } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { type TestClock, testClock } from '../../support/clock.ts'
-import type { TestDynamo } from '../../support/dynamo.ts'
-import { addFaults, type Faults } from '../../support/faults.ts'
+import { addFaults, type Faults } from '../../support/faults/faults.ts'
+import type { TestDynamo } from '../../support/services/dynamo.ts'
 
 type Item = Record<string, unknown>
 

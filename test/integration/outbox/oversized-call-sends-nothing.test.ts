@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { fastClient } from '../../support/fast-client.ts'
-import { createWire } from '../../support/wire.ts'
+import { createWire } from '../../support/faults/wire.ts'
+import { fastClient } from '../../support/services/fast-client.ts'
 
 const deliverAt = new Date(Date.now() + 3_600_000)
 

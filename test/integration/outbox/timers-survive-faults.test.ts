@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { asks, atEachRequest, refused, unanswered, type WireFault } from '../../support/wire.ts'
-import { HOUR, openWiredShop } from '../../support/wired-shop.ts'
+import { asks, atEachRequest, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
+import { HOUR, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const TIMER = { source: 'shop', timer: 'reminder' }
 

@@ -4,9 +4,9 @@ import type { TransactionInput } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey, rowState } from '../../../src/table/row.ts'
 import { timerRowKey } from '../../../src/table/timer-row.ts'
-import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { testClock } from '../../support/clock.ts'
-import { networkError } from '../../support/faults.ts'
+import { networkError } from '../../support/faults/faults.ts'
+import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 const START = Date.UTC(2026, 0, 31, 12)
 const HOUR = 3_600_000

@@ -1,9 +1,9 @@
 import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { MAX_TRIES } from '../../../src/outbox/transact/commit-transaction.ts'
-import { proves } from '../../support/cases.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { awsError, type Fault, networkError, transactionCanceled } from '../../support/faults.ts'
+import { awsError, type Fault, networkError, transactionCanceled } from '../../support/faults/faults.ts'
+import { proves } from '../../support/project/cases.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { openShop, type Shop } from './orders-table.ts'
 
 let dynamo: TestDynamo

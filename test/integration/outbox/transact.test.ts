@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { pendingShard } from '../../../src/table/row.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { proves } from '../../support/project/cases.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { openShop, type Shop } from './orders-table.ts'
 
 let dynamo: TestDynamo

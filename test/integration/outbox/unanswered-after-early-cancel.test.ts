@@ -1,10 +1,10 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { testClock } from '../../support/clock.ts'
-import { awsError, networkError } from '../../support/faults.ts'
-import { through } from '../../support/through.ts'
+import { awsError, networkError } from '../../support/faults/faults.ts'
+import { through } from '../../support/faults/through.ts'
+import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 
 const ref = { source: 'shop', key: 'timeout/1' }
 const EVENTS = [{}, { group: 'g' }, { deliverAt: testClock().now() + 3_600_000 }]

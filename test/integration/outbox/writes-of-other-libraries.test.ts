@@ -17,7 +17,7 @@ import type { ClientWrite, DocumentWrite } from '../../../src/outbox/item-forms.
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 
 let dynamo: TestDynamo
 beforeAll(async () => {

@@ -3,7 +3,7 @@ import { globSync } from 'node:fs'
 import { glob, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { beforeAll, expect, inject, it } from 'vitest'
-import { CONTINUES, ENTRIES, readBlocks, readPages, readProject } from '../../support/pages.ts'
+import { CONTINUES, ENTRIES, readBlocks, readPages, readProject } from '../../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 

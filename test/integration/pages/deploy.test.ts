@@ -1,8 +1,8 @@
 import type { Template } from 'aws-cdk-lib/assertions'
 import { expect, it, vi } from 'vitest'
 import { INLINE_LIMITS } from '../../../cdk/operator-policies.ts'
-import { type Resource, resourcesOf, textOf } from '../../support/cdk.ts'
-import { readProject } from '../../support/pages.ts'
+import { type Resource, resourcesOf, textOf } from '../../support/cdk/cdk.ts'
+import { readProject } from '../../support/project/pages.ts'
 import { withLocalImports } from './open-page.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 

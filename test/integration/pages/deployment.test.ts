@@ -5,7 +5,7 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, resourceOf, someFunction } from '../../support/cdk.ts'
+import { createApp, resourceOf, someFunction } from '../../support/cdk/cdk.ts'
 import { environmentOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 

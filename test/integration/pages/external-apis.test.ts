@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { redrive } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'
 

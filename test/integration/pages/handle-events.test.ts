@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { createConsumer, createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/handle-events.md'

@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { afterEach, expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
-import { readSection } from '../../support/pages.ts'
+import { readSection } from '../../support/project/pages.ts'
 
 afterEach(() => {
   vi.useRealTimers()

@@ -6,7 +6,7 @@ import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, vi } from 'vitest'
 import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { gapsIn } from '../../support/gaps.ts'
-import { ENTRIES, readProject } from '../../support/pages.ts'
+import { ENTRIES, readProject } from '../../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
-import { createAppTables } from '../../support/app-tables.ts'
+import { createAppTables } from '../../support/services/app-tables.ts'
 import { openPage } from './open-page.ts'
 
 const PAGE = 'docs/guides/other-sources.md'

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { onTestFinished, vi } from 'vitest'
-import type { WiredShop } from '../../support/wired-shop.ts'
+import type { WiredShop } from '../../support/setups/wired-shop.ts'
 
 /** Faults after which a handler must assume that its call may have succeeded. */
 export const UNCERTAIN = [502, 504, 'hang', 'network error'] as const

@@ -13,13 +13,9 @@ import { createOutbox } from '../../../src/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { forget, redrive } from '../../../src/ops/index.ts'
 import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
-import { someFunction, synthesise } from '../../support/cdk.ts'
-import { awsError } from '../../support/faults.ts'
-import { gapsIn } from '../../support/gaps.ts'
-import { orderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
-import { deployedRoutes } from '../../support/routed-functions.ts'
-import { upTo } from '../../support/up-to.ts'
+import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
+import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
+import { awsError } from '../../support/faults/faults.ts'
 import {
   asks,
   atEachRequest,
@@ -29,8 +25,12 @@ import {
   refused,
   unanswered,
   type WireFault,
-} from '../../support/wire.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+} from '../../support/faults/wire.ts'
+import { gapsIn } from '../../support/gaps.ts'
+import { orderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
+import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { upTo } from '../../support/up-to.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'
 

@@ -13,7 +13,7 @@ import {
   statementsIn,
   synthesise,
   textOf,
-} from '../../support/cdk.ts'
+} from '../../support/cdk/cdk.ts'
 import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates } from '../../support/cdk/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks } from '../../support/project/pages.ts'
 import { openWorkspace, tsconfig } from '../../support/workspace.ts'
 
 const SECTION = 'docs/operate/troubleshooting.md#replace-server-only'

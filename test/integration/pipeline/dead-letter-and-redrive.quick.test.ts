@@ -5,9 +5,9 @@ import type { Event } from '../../../src/event/event.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import type { Selection } from '../../../src/ops/selection.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { proves } from '../../support/cases.ts'
 import { consoleRedrive, redriveQueue } from '../../support/dead-letters.ts'
-import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { type Pipeline, silent, startPipeline } from '../../support/setups/pipeline.ts'
 
 let pipeline: Pipeline
 beforeAll(async () => {

@@ -5,7 +5,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { listRows } from '../../../src/ops/index.ts'
 import { createSqsPublisher, type OutgoingMessage } from '../../../src/relay/index.ts'
 import { createFakeSqs, type SqsEvent, type SqsRecord, startLocalAws } from '../../../src/testing/index.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 it("with body: 'data', a plain consumer gets a group's data in order, and an impossible body does not block it", async () => {
   await using aws = await startLocalAws()

@@ -7,7 +7,7 @@ import { createOutbox, type DocumentWrite, type NewEvent } from '../../../src/in
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { testClock } from '../../support/clock.ts'
-import { addFaults, networkError } from '../../support/faults.ts'
+import { addFaults, networkError } from '../../support/faults/faults.ts'
 import { HANG_MS } from '../../support/hang.ts'
 
 const HOUR = 3_600_000

@@ -6,7 +6,7 @@ import { GRACE_MS } from '../../../src/table/row.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 it('the relay and the sweeper both deliver outbox rows that another program wrote', async () => {
   await using aws = await startLocalAws({ speed: 5 })

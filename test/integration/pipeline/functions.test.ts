@@ -11,7 +11,7 @@ import { relayFilter } from '../../../src/testing/kit/start-parts.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { bundleFunctions } from '../../support/bundle-functions.ts'
+import { bundleFunctions } from '../../support/cdk/bundle-functions.ts'
 import { openSampleShop, type SampleShop } from './sample-shop.ts'
 
 /**

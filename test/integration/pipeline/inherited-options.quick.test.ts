@@ -14,8 +14,8 @@ import { createPublisher } from '../../../src/relay/index.ts'
 import { createClaimer, runWorker } from '../../../src/worker/index.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
 import { OPTION_FORMS } from '../../support/option-forms.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: 'a', key: 'a' }
 

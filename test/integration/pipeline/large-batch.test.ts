@@ -8,7 +8,7 @@ import { packBody } from '../../../src/table/row.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { records } from '../../support/relay-world.ts'
+import { records } from '../../support/setups/relay-world.ts'
 
 /** Lambda's maximum payload size. The relay must process such a batch within its 256 MB of memory. */
 const BATCH_BYTES = 6_000_000

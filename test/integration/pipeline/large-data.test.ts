@@ -4,7 +4,7 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { redriveQueue } from '../../support/dead-letters.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 let aws: LocalAws
 beforeAll(async () => {

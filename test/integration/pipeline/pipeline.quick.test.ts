@@ -8,8 +8,8 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { GRACE_MS, rowKey } from '../../../src/table/row.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { proves } from '../../support/cases.ts'
-import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { type Pipeline, silent, startPipeline } from '../../support/setups/pipeline.ts'
 
 const SOURCES = ['flow', 'lost', 'late', 'killed', 'follow', 'junk', 'down'] as const
 

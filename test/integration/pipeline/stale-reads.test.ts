@@ -11,11 +11,11 @@ import { createRelay } from '../../../src/relay/relay.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { MAX_LAG_MS } from '../../../src/testing/dynamodb/dynamo-table.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
+import { asks, precededBy } from '../../support/faults/wire.ts'
 import { REGION } from '../../support/outbox-rows.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, precededBy } from '../../support/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY } from '../../support/wired-shop.ts'
 
 /*
  * Each test makes a change, and acts before DynamoDB's replicas have it. It fails if the read that must see the change

@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 let services: readonly LocalAws[]
 beforeAll(async () => {

@@ -17,9 +17,9 @@ import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { createApp, permissionsOf, someFunction } from '../../support/cdk.ts'
+import { createApp, permissionsOf, someFunction } from '../../support/cdk/cdk.ts'
+import { deployedRoutes, resourceNamed, variablesOf } from '../../support/cdk/routed-functions.ts'
 import { gapsIn, gapsOf } from '../../support/gaps.ts'
-import { deployedRoutes, resourceNamed, variablesOf } from '../../support/routed-functions.ts'
 
 /*
  * Each test has a program that passes in the test kit and fails when it is deployed. It reads the line that says so, follows

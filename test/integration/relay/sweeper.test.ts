@@ -9,9 +9,9 @@ import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
 import { meterDynamo } from '../../lab/bench/meter.ts'
 import { volume } from '../../model/runs.ts'
-import { proves } from '../../support/cases.ts'
 import { orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { silent } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 let aws: LocalAws
 beforeAll(async () => {

@@ -10,10 +10,10 @@ import {
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createTableInput, OUTBOX_TABLE } from '../../../src/table/definition.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { addFaults, awsError } from '../../support/faults.ts'
+import { addFaults, awsError } from '../../support/faults/faults.ts'
+import { proves } from '../../support/project/cases.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 
 let dynamo: TestDynamo
 beforeAll(async () => {

@@ -7,7 +7,7 @@ import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { describeLaggingTimer } from '../../../src/testing/kit/local-time.ts'
 import { describeTime } from '../../e2e/fit/app/time.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR

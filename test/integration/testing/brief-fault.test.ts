@@ -4,7 +4,7 @@ import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { discardRelated, forget } from '../../../src/ops/index.ts'
 import { createPublisher, createSqsPublisher, type Publisher } from '../../../src/relay/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 const DAY_MS = 86_400_000
 const WAIT = { timeoutMs: 60_000 }

@@ -7,7 +7,7 @@ import { createConsumer, createLedger, on, processOnce } from '../../../src/cons
 import { createOutbox } from '../../../src/index.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
-import { createAppTables } from '../../support/app-tables.ts'
+import { createAppTables } from '../../support/services/app-tables.ts'
 
 afterEach(() => {
   vi.useRealTimers()

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 it("the timeout error of the test kit's `aws.idle()` shows the failing handler and its stack trace", async () => {
   const aws = await startLocalAws()

@@ -5,7 +5,7 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { forget, redrive, replay, showEvent, verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 const HOUR = 3_600_000
 const by = 'test'

@@ -11,8 +11,8 @@ import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws
 import type { SqsEvent } from '../../../src/testing/lambda-events.ts'
 import type { LocalQueueInfo } from '../../../src/testing/sqs/local-queue.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { proves } from '../../support/cases.ts'
-import { silent } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 let aws: LocalAws
 beforeAll(async () => {

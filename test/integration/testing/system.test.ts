@@ -16,7 +16,7 @@ import {
   verify,
 } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 
 const HOUR = 3_600_000
 const by = 'test'

@@ -4,7 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { watchHandler } from '../../../src/outbox/transact/local-watch.ts'
 import { createFakeDynamo, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
-import { throwError } from '../../support/faults.ts'
+import { throwError } from '../../support/faults/faults.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
 async function start({ setsVariables = true } = {}) {

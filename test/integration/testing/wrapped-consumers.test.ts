@@ -13,7 +13,7 @@ import {
   waitFor,
 } from '../../../src/testing/index.ts'
 import { createFunction, inProcess, type Runner } from '../../../src/testing/lambda/function.ts'
-import { silent } from '../../support/pipeline.ts'
+import { silent } from '../../support/setups/pipeline.ts'
 import { openWorkspace } from '../../support/workspace.ts'
 
 const scale = { speed: 1, origin: Date.now() }

@@ -1,6 +1,6 @@
 import { listDeadLetters } from '../../../src/ops/index.ts'
-import { commandName } from '../../support/fast-client.ts'
-import { openWiredShop } from '../../support/wired-shop.ts'
+import { commandName } from '../../support/services/fast-client.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import type { Part } from './figure.ts'
 
 const LETTERS = 1000

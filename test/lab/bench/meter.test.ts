@@ -8,7 +8,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createTables } from '../../../src/index.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { meterDynamo, type Usage } from './meter.ts'
 
 /** The benchmarks' cost figures are correct only if the DynamoDB emulator counts capacity units as DynamoDB does. */

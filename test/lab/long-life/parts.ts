@@ -16,7 +16,7 @@ import {
   type RelayOptions,
 } from '../../../src/relay/index.ts'
 import { type ClaimedEvent, createClaimer, runWorker } from '../../../src/worker/index.ts'
-import { fastClient } from '../../support/fast-client.ts'
+import { fastClient } from '../../support/services/fast-client.ts'
 import { type Item, streamBatch } from '../bench/events.ts'
 import { around, handlersOf, SOURCE } from './app.ts'
 import { REGION, type World } from './world.ts'

@@ -3,8 +3,8 @@ import type { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../../src/base/clock.ts'
 import { createFakeDynamo, type FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createScheduler, type Scheduler } from '../../model/simulator/scheduler.ts'
-import { commandName } from '../../support/fast-client.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { commandName } from '../../support/services/fast-client.ts'
 
 export const REGION = 'us-east-1'
 const LATENCY_MS = 10

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
-import { asks, refused } from '../../support/wire.ts'
-import { DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
+import { DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
 

@@ -8,8 +8,8 @@ import { createResumption } from '../../../src/ops/stored-messages/resumption.ts
 import { checkSystem } from '../../../src/ops/system.ts'
 import { addOne } from '../../../src/ops/tally.ts'
 import { listDuplicates } from '../../support/list-duplicates.ts'
-import { HOUR, MINUTE, openWiredShop, WHY } from '../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { HOUR, MINUTE, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { seeds } from '../runs.ts'
 
 /* Repairs random histories as "Events are duplicates" in docs/operate/bad-release.md says. */

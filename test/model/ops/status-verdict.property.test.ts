@@ -3,9 +3,9 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type HandlerContext, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { readStatus } from '../../../src/ops/index.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
+import { MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, refused } from '../../support/wire.ts'
-import { MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { runs, sampleOf } from '../runs.ts'
 
 /* The model records every call of a handler, and compares the verdict of `status` with that record about once a minute. */

@@ -1,6 +1,6 @@
 import { sha256 } from '../../../src/event/event.ts'
 import { type RowState, rowState } from '../../../src/table/row.ts'
-import { withoutManifests } from '../../support/ledger-rows.ts'
+import { withoutManifests } from '../../support/services/ledger-rows.ts'
 import { REGION } from '../simulator/simulator.ts'
 import { type Committed, shortName } from './observations.ts'
 import { CONSUMERS, HANDLERS } from './plan.ts'

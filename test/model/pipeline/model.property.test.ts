@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 import { holds } from '../simulator/holds.ts'
 import { planOf } from './arbitraries.ts'
 import { play } from './play.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { contains } from '../../support/wired-shop.ts'
+import { contains } from '../../support/setups/wired-shop.ts'
 import { idOf } from './harness/incidents.ts'
 import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { openOldApp } from './old-app.ts'

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { decodeBody, encodeBody } from '../../../src/event/codec.ts'
 import { canonicalJson, jsonText } from '../../../src/event/json.ts'
 import { anyText, data, event, json } from '../../support/any-event.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 import { runs } from '../runs.ts'
 
 describe('an event', () => {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { fastClient } from '../../support/fast-client.ts'
+import { fastClient } from '../../support/services/fast-client.ts'
 import { runs } from '../runs.ts'
 import { chance } from '../simulator/chance.ts'
 

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { RowImage } from '../../../src/table/read-row.ts'
-import { arrivals } from '../../support/fake-queue.ts'
 import { orderedRow, relayedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, records } from '../../support/relay-world.ts'
+import { arrivals } from '../../support/services/fake-queue.ts'
+import { createRelayWorld, records } from '../../support/setups/relay-world.ts'
 import { runs } from '../runs.ts'
 
 /**

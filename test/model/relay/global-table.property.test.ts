@@ -6,7 +6,7 @@ import type { RowImage } from '../../../src/table/read-row.ts'
 import { streamFilters } from '../../../src/table/stream-filters.ts'
 import { matchesFilter } from '../../../src/testing/lambda/event-filter.ts'
 import { deadRow, keyOfRow, orderedRow, relayedRow, stateOf } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 import { runs } from '../runs.ts'
 
 const replacing = (OldImage: RowImage | undefined, NewImage: RowImage | undefined): StreamRecord => ({

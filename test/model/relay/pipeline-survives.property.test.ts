@@ -9,9 +9,9 @@ import { bodyOf } from '../../../src/table/read-row.ts'
 import { eventRowKey, itemKey } from '../../../src/table/row.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { event } from '../../support/any-event.ts'
-import { proves } from '../../support/cases.ts'
 import { redriveQueue } from '../../support/dead-letters.ts'
-import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
+import { proves } from '../../support/project/cases.ts'
+import { type Pipeline, silent, startPipeline } from '../../support/setups/pipeline.ts'
 import { runs } from '../runs.ts'
 
 const EVENTS = 12

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { planRequests } from '../../../src/relay/sender.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 import { runs } from '../runs.ts'
 
 const entries = fc.array(

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
 import { orderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, type RelayWorld } from '../../support/relay-world.ts'
+import { arrivals, createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld, type RelayWorld } from '../../support/setups/relay-world.ts'
 import { runs } from '../runs.ts'
 
 /**

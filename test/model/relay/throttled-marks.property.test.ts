@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { arrivals } from '../../support/fake-queue.ts'
 import { orderedRow, stateOf } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { arrivals } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 import { runs } from '../runs.ts'
 import { chance } from '../simulator/chance.ts'
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { redrive, replay } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { runs } from '../runs.ts'
 
 const KEYS = ['1', '2', '3', '4', '5']

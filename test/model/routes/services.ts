@@ -3,7 +3,7 @@ import { createPublisher, createSqsPublisher, type Publisher } from '../../../sr
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
-import { retryThrottled } from '../../support/sdk-retry.ts'
+import { retryThrottled } from '../../support/faults/sdk-retry.ts'
 
 export type Kind = 'queue' | 'topic' | 'bus' | 'bus-v2' | 'webhook'
 

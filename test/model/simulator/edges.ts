@@ -1,7 +1,7 @@
 import { plainItem } from '../../../src/aws/marshal.ts'
 import { isExpired, type LedgerRow, parseLedgerRow, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
-import { drawnEdges } from '../../support/state-diagram.ts'
+import { drawnEdges } from '../../support/project/state-diagram.ts'
 import type { Item, Table } from './dynamo.ts'
 
 const DRAWN = drawnEdges()

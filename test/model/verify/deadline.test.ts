@@ -3,7 +3,7 @@ import { createLookAhead, type GroupSearches } from '../../../src/ops/verify/loo
 import { recheckLosses } from '../../../src/ops/verify/recorded-losses.ts'
 import type { Recipient } from '../../../src/ops/wiring/recipients.ts'
 import { keyOf } from '../../../src/table/read-row.ts'
-import { deny } from '../../support/through.ts'
+import { deny } from '../../support/faults/through.ts'
 import { type LargeWorld, openLargeWorld } from './large-world.ts'
 
 type Options = { readonly index?: number; readonly changes?: Partial<Recipient>; readonly isDenied?: boolean }

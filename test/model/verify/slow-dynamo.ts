@@ -2,9 +2,9 @@ import type { AttributeValue, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../../src/base/clock.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import type { FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { fastClient } from '../../support/fast-client.ts'
-import { awsError } from '../../support/faults.ts'
-import { type Request, through } from '../../support/through.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { type Request, through } from '../../support/faults/through.ts'
+import { fastClient } from '../../support/services/fast-client.ts'
 
 export type Item = Record<string, AttributeValue>
 export type Speed = {

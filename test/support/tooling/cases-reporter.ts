@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import type { Reporter, TestModule, TestRunEndReason, TestSpecification, Vitest } from 'vitest/node'
-import { CASES } from '../cases.ts'
+import { CASES } from '../project/cases.ts'
 
 /** Where the outcome is written. Git ignores the folder. */
 const PAGE = '.vitest/cases.md'
@@ -37,7 +37,7 @@ export default class CasesReporter implements Reporter {
     const unproven = cases.filter((one) => one.proofs.length === 0)
     if (unproven.length === 0) return
     process.exitCode = 1
-    vitest.logger.error(`\n${unproven.length} cases of test/support/cases.ts have no passing test:`)
+    vitest.logger.error(`\n${unproven.length} cases of test/support/project/cases.ts have no passing test:`)
     for (const { id, title } of unproven) vitest.logger.error(`  ${id}: ${title}`)
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
-import { readJson } from '../../support/pages.ts'
+import { readJson } from '../../support/project/pages.ts'
 
 const outbox = (outboxTable: string) =>
   JSON.stringify({ kind: 'outbox', outboxTable, relay: `${outboxTable}-relay`, sweeper: `${outboxTable}-sweeper` })

@@ -3,7 +3,7 @@ import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { createHeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
 import type { RelayedMark } from '../../../src/table/transitions.ts'
 import { testClock } from '../../support/clock.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
 import { keyOfRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
 
 /**

@@ -4,10 +4,10 @@ import { createTimeBudget } from '../../../src/base/time-budget.ts'
 import { createMarker } from '../../../src/dispatch/marker.ts'
 import { type PendingRow, parseRow } from '../../../src/table/read-row.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
-import { proves } from '../../support/cases.ts'
 import { keyOfRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { driven } from '../../support/relay-world.ts'
-import { createRowTable } from '../../support/row-table.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createRowTable } from '../../support/services/row-table.ts'
+import { driven } from '../../support/setups/relay-world.ts'
 
 function setUp() {
   const clock = createManualClock()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 const reason = 'AccessDenied: not authorized for …#…/…'
 const warning = (fields: object) => ({ level: 'warn', message: 'rows could not be marked as relayed', fields })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { arrivals } from '../../support/fake-queue.ts'
 import { orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { arrivals } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 const group = (from: number, to: number) => range(from, to).map((n) => orderedRow('g', n))

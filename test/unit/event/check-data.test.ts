@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
-import { throwError } from '../../support/faults.ts'
+import { throwError } from '../../support/faults/faults.ts'
 
 const WAYS = ['transact', 'collect'] as const
 

@@ -1,7 +1,7 @@
 import { CloudEvent, HTTP } from 'cloudevents'
 import { describe, expect, it } from 'vitest'
 import { decodeBody, decodeSource, encodeBody, encodeSource } from '../../../src/event/codec.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const parts = {
   id: '0b3f6c1e-5f0a-4d0e-9c55-3c1f1d0c7a11',

@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { jsonText, MAX_DATA_DEPTH } from '../../../src/event/json.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 function refusal(value: unknown): { readonly path: string | undefined; readonly message: string } {
   try {

@@ -6,9 +6,9 @@ import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
 import type { LedgerRow, LedgerWrite } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { addFaults, awsError, networkError } from '../../support/faults.ts'
+import { addFaults, awsError, networkError } from '../../support/faults/faults.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const row: LedgerRow = {
   id: 'e1',

@@ -3,9 +3,9 @@ import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim } from '../../../src/ledger/claim/decide-claim.ts'
 import type { LedgerStore, LedgerWrite } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { createLedgerRows } from '../../support/ledger-rows.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createLedgerRows } from '../../support/services/ledger-rows.ts'
 
 const key = { id: 'e1', name: 'shop/reserve' }
 const WAIT = { due: 0, reason: 'busy' }

@@ -3,7 +3,7 @@ import { failureReason, thrownReason } from '../../../src/base/errors.ts'
 import { failureKind as currentKind } from '../../../src/ops/failure-kind.ts'
 import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { deadLetterResult } from '../../../src/worker/handle-row.ts'
-import { ANN, openWiredShop } from '../../support/wired-shop.ts'
+import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const NAMES = ['ann', 'bartholomew', 'çelik']
 const QUERY = `insert into "orders" (${'"a_column", '.repeat(60)}"id") values ($1)`

@@ -5,7 +5,7 @@ import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../support/clock.ts'
-import { networkError, transactionCanceled } from '../../support/faults.ts'
+import { networkError, transactionCanceled } from '../../support/faults/faults.ts'
 
 const NOON = Date.UTC(2026, 0, 31, 12)
 const event = { source: 'shop', type: 't', group: 'hot', data: 1 }

@@ -10,7 +10,7 @@ import {
   type TransactionParts,
 } from '../../../src/outbox/check-transaction.ts'
 import type { AttributeWrite } from '../../../src/outbox/item-forms.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 function parts(given: Partial<TransactionParts>): TransactionParts {
   return { writes: [], guards: [], rows: [], numbered: 0, ...given }

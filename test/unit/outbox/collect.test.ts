@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { type Collector, runWithCollector } from '../../../src/outbox/transact/collect.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const event = (key: string) => ({ source: 's', type: 't', key, data: null })
 

@@ -7,9 +7,9 @@ import type { OnExisting } from '../../../src/outbox/commit.ts'
 import { numberingAfter } from '../../../src/outbox/number-events.ts'
 import { MAX_TRIES } from '../../../src/outbox/transact/commit-transaction.ts'
 import { createOutbox, type OutboxOptions } from '../../../src/outbox/transact/create-outbox.ts'
-import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { awsError, networkError, throwError, transactionCanceled } from '../../support/faults.ts'
+import { awsError, networkError, throwError, transactionCanceled } from '../../support/faults/faults.ts'
+import { proves } from '../../support/project/cases.ts'
 
 type Item = Record<string, AttributeValue>
 

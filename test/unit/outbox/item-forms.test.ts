@@ -4,7 +4,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { checkForm } from '../../../src/outbox/check-transaction.ts'
 import type { ClientKind, ClientWrite } from '../../../src/outbox/item-forms.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const TableName = 'orders'
 const native: ClientWrite = { Put: { TableName, Item: { pk: 'a', n: { S: 'a map' }, list: [1] } } }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { compileRoutes, namesByFifoResource } from '../../../src/relay/destinations.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
 
 const queue = (name: string) => createFakeQueue(name, { now: () => 0 })
 

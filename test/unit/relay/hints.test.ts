@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest'
 import { createSqsHints } from '../../../src/relay/index.ts'
-import { arrivals } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { arrivals } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 const rows = (from: number, to: number, more = {}) => range(from, to).map((n) => orderedRow('g', n, more))

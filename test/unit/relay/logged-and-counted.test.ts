@@ -3,7 +3,7 @@ import type { PublishOutcome } from '../../../src/relay/destinations.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, numbered, type RelayWorld } from '../../support/relay-world.ts'
+import { createRelayWorld, numbered, type RelayWorld } from '../../support/setups/relay-world.ts'
 
 /** Returns the recorded metrics and log entries, as an on-call engineer would see them. */
 

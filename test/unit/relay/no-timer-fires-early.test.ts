@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { keyOfRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 /**
  * Creates a timer for each delay, in milliseconds. `early` collects the keys of timers that fire before they are due.

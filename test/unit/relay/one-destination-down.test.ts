@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { HintQueues } from '../../../src/relay/index.ts'
 import type { RowImage } from '../../../src/table/read-row.ts'
 import { volume } from '../../model/runs.ts'
-import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { arrivals, createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 

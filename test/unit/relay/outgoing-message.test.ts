@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { sha256 } from '../../../src/event/event.ts'
 import { outgoingMessage } from '../../../src/relay/destinations.ts'
 import { type PendingRow, parseRow } from '../../../src/table/read-row.ts'
-import { proves } from '../../support/cases.ts'
 import { eventId } from '../../support/identity.ts'
 import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
+import { proves } from '../../support/project/cases.ts'
 
 function messageOf(image: Parameters<typeof parseRow>[0]) {
   const reading = parseRow(image, new Set([REGION]))

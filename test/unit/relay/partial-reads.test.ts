@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
 import { beginRun } from '../../../src/relay/run.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
 import { keyOfRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, driven, numbered, records } from '../../support/relay-world.ts'
+import { createRelayWorld, driven, numbered, records } from '../../support/setups/relay-world.ts'
 
 const HOT = unorderedRow('hot', { due: 1 })
 const HEALTHY = unorderedRow('healthy', { due: 1 })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { planRequests } from '../../../src/relay/sender.ts'
-import { proves } from '../../support/cases.ts'
+import { proves } from '../../support/project/cases.ts'
 
 const MIB = 1_048_576
 const LIMITS = { maxEntries: 10, maxBytes: MIB }

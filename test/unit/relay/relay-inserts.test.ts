@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { createFakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, type RelayWorld } from '../../support/relay-world.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld, type RelayWorld } from '../../support/setups/relay-world.ts'
 
 const rows = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => orderedRow('g', from + n))
 

@@ -2,7 +2,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { type RelayOptions, wireRelay } from '../../../src/relay/run.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
 
 const queue = createFakeQueue('q', { now: () => 0 })
 const options: RelayOptions = {

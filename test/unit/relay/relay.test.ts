@@ -2,7 +2,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Context, DynamoDBBatchResponse, DynamoDBStreamEvent, DynamoDBStreamHandler } from 'aws-lambda'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { createRelay, createSweeper, type RelayOptions } from '../../../src/relay/index.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
 
 const options: RelayOptions = {
   client: new DynamoDBClient({ region: 'eu-west-1' }),

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
-import { arrivals, createFakeQueue, type FakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../support/relay-world.ts'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 
 type Message = { readonly body: string; readonly delaySeconds?: number }
 

@@ -5,9 +5,9 @@ import { createBreaker } from '../../../src/relay/breaker.ts'
 import type { OutgoingMessage } from '../../../src/relay/destinations.ts'
 import { createSender } from '../../../src/relay/sender.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
-import { proves } from '../../support/cases.ts'
-import { createFakeQueue } from '../../support/fake-queue.ts'
-import { driven } from '../../support/relay-world.ts'
+import { proves } from '../../support/project/cases.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { driven } from '../../support/setups/relay-world.ts'
 
 const message = (n: number | string, groupId = `g${n}`, body = '{}'): OutgoingMessage => ({
   deduplicationId: `d${n}`,

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { RowImage } from '../../../src/table/read-row.ts'
 import type { RowStore } from '../../../src/table/row-store.ts'
-import { arrivals, createFakeQueue, type FakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, numbered, type RelayWorld, records } from '../../support/relay-world.ts'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../support/services/fake-queue.ts'
+import { createRelayWorld, numbered, type RelayWorld, records } from '../../support/setups/relay-world.ts'
 
 const rows = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => orderedRow('g', from + n))
 const DOWN = new Error('the table does not answer')

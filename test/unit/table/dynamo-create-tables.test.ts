@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { createTableInput, OUTBOX_TABLE, tableDifference } from '../../../src/table/definition.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { testClock } from '../../support/clock.ts'
-import { awsError } from '../../support/faults.ts'
+import { awsError } from '../../support/faults/faults.ts'
 
 /** Builds the `DescribeTable` description of a correct outbox table, with `change` applied. */
 const described = (change: Partial<TableDescription> = {}): TableDescription => ({

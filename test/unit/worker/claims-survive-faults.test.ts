@@ -3,9 +3,9 @@ import { hashedId } from '../../../src/event/legacy-id.ts'
 import { writeTombstone } from '../../../src/ledger/operations/change-ledger-entry.ts'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
-import { withoutManifests } from '../../support/ledger-rows.ts'
-import { asks, type Request, readsIndex, refused, unanswered, type WireFault } from '../../support/wire.ts'
-import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
+import { asks, type Request, readsIndex, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
+import { withoutManifests } from '../../support/services/ledger-rows.ts'
+import { LEASE_MS, openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const inGroup = (data: string, group = 'g') => ({ group, key: data, data })
 const ENDS = {

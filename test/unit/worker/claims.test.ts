@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { type ClaimerOptions, createClaimer } from '../../../src/worker/claims.ts'
-import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const claimerOf = (kit: WiredWorkers, more: Partial<ClaimerOptions> = {}) =>
   createClaimer({ ...kit.shared, consumer: 'export', handler: 'write', ...more } as ClaimerOptions)

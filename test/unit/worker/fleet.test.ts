@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { readStatus } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
-import { asks, precededBy, readsIndex, refused } from '../../support/wire.ts'
-import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MINUTE = 60_000
 const LEASE = { leaseSeconds: 900 }

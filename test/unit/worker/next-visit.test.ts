@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
+import { asks, readsIndex, refused } from '../../support/faults/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, readsIndex, refused } from '../../support/wire.ts'
-import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
 const MINUTE = 60_000
 const LEASE = { leaseSeconds: 900 }

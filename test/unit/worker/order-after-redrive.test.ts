@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
+import { asks, readsIndex } from '../../support/faults/wire.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, readsIndex } from '../../support/wire.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 /**
  * Writes a group of events with these sequence numbers, and runs a worker on it. The events listed in `dead` become

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, pause, redrive, resume, showEvent } from '../../../src/ops/index.ts'
-import { asks, precededBy, readsIndex, refused } from '../../support/wire.ts'
-import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MINUTE = 60_000
 const ALL = { by: 'ann', select: { all: true } } as const

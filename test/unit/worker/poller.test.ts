@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { formatSequence } from '../../../src/event/event.ts'
 import { openTable, type TableOptions } from '../../../src/worker/table.ts'
+import { asks } from '../../support/faults/wire.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks } from '../../support/wire.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const MINUTE = 60_000
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { type OutboxSystem, pause, readStatus } from '../../../src/ops/index.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MINUTE = 60_000
 

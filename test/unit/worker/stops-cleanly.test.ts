@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 it.each([
   ['an ungrouped', {}],

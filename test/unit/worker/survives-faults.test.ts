@@ -10,8 +10,8 @@ import {
   refused,
   unanswered,
   type WireFault,
-} from '../../support/wire.ts'
-import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+} from '../../support/faults/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MINUTE = 60_000
 const event = (key: string) => ({ key, data: key })

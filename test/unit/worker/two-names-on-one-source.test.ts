@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
 import { createClaimer } from '../../../src/worker/claims.ts'
-import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => String(message).includes('another name'))
 

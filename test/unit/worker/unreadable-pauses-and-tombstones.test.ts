@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { listRetries, pause, resume } from '../../../src/ops/index.ts'
-import { asks, refused } from '../../support/wire.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MINUTE = 60_000
 const PAUSES = asks('BatchGetItem', '"pause"')

@@ -3,9 +3,9 @@ import type { PendingRow } from '../../../src/table/read-row.ts'
 import { decideWait } from '../../../src/worker/decide.ts'
 import { openTable, type TableOptions } from '../../../src/worker/table.ts'
 import type { RowResult } from '../../../src/worker/visit.ts'
+import { asks, readsIndex, refused } from '../../support/faults/wire.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, readsIndex, refused } from '../../support/wire.ts'
-import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const ACCEPTED = { status: 'accepted' } as const
 const WAITS = { status: 'waits', isStall: false } as const

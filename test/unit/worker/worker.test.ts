@@ -7,9 +7,9 @@ import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
-import { proves } from '../../support/cases.ts'
-import { withoutManifests } from '../../support/ledger-rows.ts'
-import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+import { proves } from '../../support/project/cases.ts'
+import { withoutManifests } from '../../support/services/ledger-rows.ts'
+import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const inGroup = (group: string, count: number) =>
   Array.from({ length: count }, (_, n) => ({ group, sequence: n + 1, data: `${group} ${n + 1}` }))

@@ -2,9 +2,9 @@ import { SQSClient } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { awsError } from '../../../support/faults.ts'
-import { startSystemWithCli } from '../../../support/system-with-cli.ts'
+import { awsError } from '../../../support/faults/faults.ts'
+import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

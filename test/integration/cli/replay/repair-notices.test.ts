@@ -10,9 +10,9 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
-import { startDynamo } from '../../../support/dynamo.ts'
-import { DAY, MINUTE } from '../../../support/system.ts'
-import { startSystemWithCli } from '../../../support/system-with-cli.ts'
+import { startDynamo } from '../../../support/services/dynamo.ts'
+import { DAY, MINUTE } from '../../../support/setups/system.ts'
+import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const engine = await startDynamo()

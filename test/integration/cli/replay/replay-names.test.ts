@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { permanentError } from '../../../../src/base/errors.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { startSystemWithCli } from '../../../support/system-with-cli.ts'
+import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 let engine: TestDynamo

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { redrive } from '../../../../src/ops/index.ts'
-import { ANN, openWiredShop } from '../../../support/wired-shop.ts'
+import { ANN, openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 const OTHER_CONSUMER = 'A redrive cannot move events to another consumer or a worker'
 

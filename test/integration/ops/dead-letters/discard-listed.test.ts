@@ -4,10 +4,18 @@ import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
 import { type DiscardRelatedOptions, discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
-import { openFanOut } from '../../../support/fan-out.ts'
-import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
-import { HOUR, MINUTE, openWiredShop, WHY } from '../../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../../support/wired-workers.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  readsIndex,
+  refused,
+  unanswered,
+} from '../../../support/faults/wire.ts'
+import { openFanOut } from '../../../support/setups/fan-out.ts'
+import { HOUR, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>
   stopListed(system, { ids }, { ...WHY, onEstimate: () => true, ...options }, createResumption())

@@ -14,10 +14,10 @@ import {
 import { readFromAllLedgers } from '../../../../src/ops/store/read-event.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
-import { declared, openFanOut } from '../../../support/fan-out.ts'
-import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
-import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../../support/wired-workers.ts'
+import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
+import { declared, openFanOut } from '../../../support/setups/fan-out.ts'
+import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const broken = (): never => {
   throw new Error('the provider is down')

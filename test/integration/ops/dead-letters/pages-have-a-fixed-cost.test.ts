@@ -1,9 +1,9 @@
 import { expect, it, vi } from 'vitest'
 import { listDeadLetters } from '../../../../src/ops/index.ts'
+import { asks, createWire } from '../../../support/faults/wire.ts'
 import { bodyFor } from '../../../support/identity.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
-import { asks, createWire } from '../../../support/wire.ts'
-import { openWiredShop } from '../../../support/wired-shop.ts'
 
 it.each([20, 160])(
   '`listDeadLetters` needs at most 16 DynamoDB requests per page when there are %i dead letters',

@@ -6,7 +6,7 @@ import { toClosed } from '../../../../src/ledger/claim/transitions.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
 import { readRows } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
-import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/wire.ts'
+import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/faults/wire.ts'
 import {
   ANN,
   entriesRefused,
@@ -16,7 +16,7 @@ import {
   openWiredShop,
   WHY,
   type WiredShop,
-} from '../../../support/wired-shop.ts'
+} from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { writeTombstone } from '../../../../src/ledger/operations/change-ledger-entry.ts'
 import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
-import { awsError } from '../../../support/faults.ts'
-import { asks, precededBy, refused, unanswered, type WireFault } from '../../../support/wire.ts'
-import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+import { awsError } from '../../../support/faults/faults.ts'
+import { asks, precededBy, refused, unanswered, type WireFault } from '../../../support/faults/wire.ts'
+import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }

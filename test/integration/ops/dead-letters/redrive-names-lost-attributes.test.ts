@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive, verify } from '../../../../src/ops/index.ts'
 import type { Selection } from '../../../../src/ops/selection.ts'
-import { ANN, openWiredShop } from '../../../support/wired-shop.ts'
+import { ANN, openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 const WARNING = [expect.stringContaining('attribute a10 is left out')]
 

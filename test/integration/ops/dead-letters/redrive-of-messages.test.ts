@@ -9,12 +9,12 @@ import { queueArn } from '../../../../src/testing/lambda-events.ts'
 import { createFakeSqs, type FakeSqsOptions } from '../../../../src/testing/sqs/fake-sqs.ts'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
 import { fault } from '../../../../src/testing/sqs/sqs-rules.ts'
-import { proves } from '../../../support/cases.ts'
 import { testClock } from '../../../support/clock.ts'
-import { bodyOf, rowNames, type TestEvent } from '../../../support/consumer-kit.ts'
 import { type Letter, redriveQueue, sendLetter } from '../../../support/dead-letters.ts'
-import { addFaults, networkError } from '../../../support/faults.ts'
+import { addFaults, networkError } from '../../../support/faults/faults.ts'
 import { eventId } from '../../../support/identity.ts'
+import { proves } from '../../../support/project/cases.ts'
+import { bodyOf, rowNames, type TestEvent } from '../../../support/setups/consumer-kit.ts'
 
 const idOf = (event: TestEvent) => eventId(rowNames(event))
 const rerunOf = (handler: string, round = 2000): Rerun => ({ round, handlers: [handler], attempts: 8, reason: 'no' })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { discard, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
-import { transactionCanceled } from '../../../support/faults.ts'
-import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { transactionCanceled } from '../../../support/faults/faults.ts'
+import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
 import {
   ANN,
   DAY,
@@ -11,7 +11,7 @@ import {
   openWiredShop,
   WHY,
   type WiredShop,
-} from '../../../support/wired-shop.ts'
+} from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }

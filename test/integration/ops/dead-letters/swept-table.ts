@@ -6,8 +6,8 @@ import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../../src/table/dynamo-create-tables.ts'
 import { GRACE_MS, type RowNames, rowKey } from '../../../../src/table/row.ts'
-import type { TestDynamo } from '../../../support/dynamo.ts'
-import { createFakeQueue } from '../../../support/fake-queue.ts'
+import type { TestDynamo } from '../../../support/services/dynamo.ts'
+import { createFakeQueue } from '../../../support/services/fake-queue.ts'
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 

@@ -1,8 +1,24 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { type ForgetReport, forget } from '../../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
-import { ANN, contains, fail, HOUR, openWiredShop, type Run, type WiredShop } from '../../../support/wired-shop.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  readsIndex,
+  refused,
+  unanswered,
+} from '../../../support/faults/wire.ts'
+import {
+  ANN,
+  contains,
+  fail,
+  HOUR,
+  openWiredShop,
+  type Run,
+  type WiredShop,
+} from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 const UNDELIVERED = { ...ANN, undelivered: true }

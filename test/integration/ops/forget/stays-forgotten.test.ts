@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { forget, listDeadLetters, redrive, replay } from '../../../../src/ops/index.ts'
-import { asks, followedBy, refused } from '../../../support/wire.ts'
-import { ANN, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 const UNDELIVERED = { ...ANN, undelivered: true }

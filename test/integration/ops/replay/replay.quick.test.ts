@@ -6,11 +6,11 @@ import { on } from '../../../../src/handler/define/handler.ts'
 import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts'
 import type { RowImage } from '../../../../src/table/read-row.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
-import { networkError } from '../../../support/faults.ts'
+import { networkError } from '../../../support/faults/faults.ts'
 import { bodyFor } from '../../../support/identity.ts'
 import { orderedRow, type RowOptions, relayedRow, unorderedRow } from '../../../support/outbox-rows.ts'
-import { silent, startPipeline } from '../../../support/pipeline.ts'
-import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../../support/tables-and-queues.ts'
+import { silent, startPipeline } from '../../../support/setups/pipeline.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../../support/setups/tables-and-queues.ts'
 
 let world: TablesAndQueues
 beforeAll(async () => {

@@ -6,10 +6,10 @@ import { discard } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { runCommand } from '../../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { awsError } from '../../../support/faults.ts'
-import { DAY } from '../../../support/system.ts'
-import { startSystemWithCli } from '../../../support/system-with-cli.ts'
+import { awsError } from '../../../support/faults/faults.ts'
+import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { DAY } from '../../../support/setups/system.ts'
+import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

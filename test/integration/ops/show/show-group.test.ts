@@ -4,9 +4,9 @@ import { expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { forget, type GroupView, type ShowGroupOptions, showGroup } from '../../../../src/ops/index.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
-import { ANN, createRecorder, startLossySystem } from '../../../support/lossy-system.ts'
+import { deny } from '../../../support/faults/through.ts'
+import { ANN, createRecorder, startLossySystem } from '../../../support/setups/lossy-system.ts'
 import { storeRoutes } from '../../../support/shown.ts'
-import { deny } from '../../../support/through.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const GROUP = { source: 'shop', group: 'customer-9' }

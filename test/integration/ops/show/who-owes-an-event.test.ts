@@ -6,10 +6,10 @@ import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
-import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/lossy-system.ts'
+import { deny } from '../../../support/faults/through.ts'
+import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
+import { DAY } from '../../../support/setups/system.ts'
 import { change, storeRoutes } from '../../../support/shown.ts'
-import { DAY } from '../../../support/system.ts'
-import { deny } from '../../../support/through.ts'
 
 /**
  * Sets up two consumers that have each handled one event: `shop`, with the handlers `mail` and `pay`, and `stock`,

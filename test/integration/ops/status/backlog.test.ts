@@ -11,8 +11,8 @@ import { longQueueNotices } from '../../../../src/ops/pause/in-flight.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { routesHash, routesUpdate } from '../../../../src/table/stored-routes.ts'
+import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
 type Options = NonNullable<Parameters<typeof openWiredShop>[0]>
 

@@ -11,9 +11,9 @@ import { deniedCommitNotices, withDeniedCommit } from '../../../../src/ops/denie
 import { listRetries, type OutboxSystem, pause, showEvent } from '../../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { asks, refused } from '../../../support/wire.ts'
-import { ANN, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
-import { openWiredWorkers } from '../../../support/wired-workers.ts'
+import { asks, refused } from '../../../support/faults/wire.ts'
+import { ANN, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const LAYOUT = { width: 999, systemFlags: '' }
 const PAYMENT = [{ Put: { TableName: 'payments', Item: { id: { S: '1' } } } }]

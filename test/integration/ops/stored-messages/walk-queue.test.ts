@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive } from '../../../../src/ops/index.ts'
-import { asks, followedBy, refused } from '../../../support/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
+import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
 const moved = (shop: WiredShop, MessageGroupId: string) =>

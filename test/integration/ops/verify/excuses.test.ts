@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
 import { isOvertaken } from '../../../../src/ops/verify/look-up.ts'
-import { awsError } from '../../../support/faults.ts'
+import { awsError } from '../../../support/faults/faults.ts'
+import { deny, through } from '../../../support/faults/through.ts'
 import {
   ANN,
   createRecorder,
@@ -11,9 +12,8 @@ import {
   LATER,
   startLossySystem,
   startSystemWithVerifier,
-} from '../../../support/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/system.ts'
-import { deny, through } from '../../../support/through.ts'
+} from '../../../support/setups/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 const ALL = { select: { all: true }, ...ANN } as const
 const PAY = { name: 'shop/pay' }

@@ -9,8 +9,8 @@ import {
   LATER,
   startLossySystem,
   startSystemWithVerifier,
-} from '../../../support/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/system.ts'
+} from '../../../support/setups/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 type World = Awaited<ReturnType<typeof startLossySystem>>
 

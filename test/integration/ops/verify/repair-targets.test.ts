@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { repairTargetsOf } from '../../../../src/ops/verify/repair-targets.ts'
-import { ANN, createRecorder, startLossySystem } from '../../../support/lossy-system.ts'
+import { ANN, createRecorder, startLossySystem } from '../../../support/setups/lossy-system.ts'
 
 async function loseAndDeploy(after: Record<string, string>) {
   const { handler, runs } = createRecorder()

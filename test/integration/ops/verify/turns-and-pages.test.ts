@@ -8,8 +8,8 @@ import {
   LATER,
   startLossySystem,
   startSystemWithVerifier,
-} from '../../../support/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/system.ts'
+} from '../../../support/setups/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 /**
  * Sets up a handler that is limited to one run per day and has just run. The rate limiter schedules the given events

@@ -4,7 +4,7 @@ import type { RowImage } from '../../../../src/table/read-row.ts'
 import type { ServiceFault } from '../../../../src/testing/fake-client.ts'
 import { createFakeEventBridge } from '../../../../src/testing/fake-event-bridge.ts'
 import { keyOfRow, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
-import { createRelayWorld } from '../../../support/relay-world.ts'
+import { createRelayWorld } from '../../../support/setups/relay-world.ts'
 
 export type BusStep =
   /** Commits outbox rows with these kinds of content, and passes their stream records to the relay. */

@@ -1,6 +1,6 @@
 import { type Environment, type RelaySettings, readRelaySettings } from '../../../../src/deployment/settings.ts'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
-import { deployedText, variablesOf } from '../../../support/routed-functions.ts'
+import { deployedText, variablesOf } from '../../../support/cdk/routed-functions.ts'
 import type { Stack } from './stack.ts'
 import { synthesize } from './synthesis.ts'
 

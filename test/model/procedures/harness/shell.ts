@@ -4,7 +4,7 @@ import { SSMClient } from '@aws-sdk/client-ssm'
 import { expect } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
 import { type Ran, runCommand } from '../../../support/command-line.ts'
-import { linkedSections, readCommands, readSection, withYes } from '../../../support/pages.ts'
+import { linkedSections, readCommands, readSection, withYes } from '../../../support/project/pages.ts'
 import type { Simulator } from '../../simulator/simulator.ts'
 import type { Region } from './region.ts'
 

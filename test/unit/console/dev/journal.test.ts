@@ -9,8 +9,8 @@ import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import { readEvent } from '../../../../src/ledger/store/ledger-entries.ts'
 import type { Run } from '../../../../src/testing/lambda/function.ts'
 import { type SqsEvent, sqsRecord } from '../../../../src/testing/lambda-events.ts'
-import { bodyOf } from '../../../support/consumer-kit.ts'
-import { createFailureKit } from '../../../support/failure-kit.ts'
+import { bodyOf } from '../../../support/setups/consumer-kit.ts'
+import { createFailureKit } from '../../../support/setups/failure-kit.ts'
 
 function open(maxRequests?: number) {
   const kit = createFailureKit({ handlers: [on('order.placed', 'pay', () => {})] })

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { StreamRecord } from '../../../../src/relay/stream-record.ts'
 import type { RowImage } from '../../../../src/table/read-row.ts'
-import { proves } from '../../../support/cases.ts'
-import { arrivals, createFakeQueue, type FakeQueue } from '../../../support/fake-queue.ts'
 import { deadRow, orderedRow, relayedRow, sk, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
-import { createRelayWorld, numbered, type RelayWorld, records } from '../../../support/relay-world.ts'
+import { proves } from '../../../support/project/cases.ts'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../../support/services/fake-queue.ts'
+import { createRelayWorld, numbered, type RelayWorld, records } from '../../../support/setups/relay-world.ts'
 
 const key = (sequence: number, group = 'g') => ({ pk: `G#shop/${group}`, sk: sk(sequence) })
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)

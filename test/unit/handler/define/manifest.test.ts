@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { createManifestWriter } from '../../../../src/handler/define/manifest.ts'
 import { testClock } from '../../../support/clock.ts'
-import { awsError } from '../../../support/faults.ts'
+import { awsError } from '../../../support/faults/faults.ts'
 
 const NOT_STORED = 'the list of handlers was not stored, so `verify` may not know them'
 

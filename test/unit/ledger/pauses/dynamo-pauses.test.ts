@@ -3,7 +3,7 @@ import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import { createPauses, REFRESH_MS, setPause } from '../../../../src/ledger/pauses/dynamo-pauses.ts'
 import { createFakeDynamo } from '../../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../../support/clock.ts'
-import { addFaults } from '../../../support/faults.ts'
+import { addFaults } from '../../../support/faults/faults.ts'
 
 function open() {
   const clock = testClock()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { classifyError } from '../../../../src/outbox/failures/classify-error.ts'
-import { awsError, networkError, transactionCanceled } from '../../../support/faults.ts'
+import { awsError, networkError, transactionCanceled } from '../../../support/faults/faults.ts'
 
 describe('classifyError', () => {
   const kinds = {

@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest'
 import { explainInvalid, explainNoResponse, explainRefusal } from '../../../../src/outbox/failures/explain-refusal.ts'
-import { awsError, networkError } from '../../../support/faults.ts'
+import { awsError, networkError } from '../../../support/faults/faults.ts'
 
 afterEach(() => vi.unstubAllEnvs())
 

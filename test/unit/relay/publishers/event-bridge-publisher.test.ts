@@ -10,7 +10,7 @@ import { createManualClock } from '../../../../src/testing/clocks.ts'
 import type { ServiceFault } from '../../../../src/testing/fake-client.ts'
 import { createFakeEventBridge, type FakeEventBridgeOptions } from '../../../../src/testing/fake-event-bridge.ts'
 import { sqsRecord } from '../../../../src/testing/lambda-events.ts'
-import { proves } from '../../../support/cases.ts'
+import { proves } from '../../../support/project/cases.ts'
 
 const message = (n: number, more: Partial<OutgoingMessage> = {}): OutgoingMessage => ({
   deduplicationId: `d${n}`,

@@ -4,7 +4,7 @@ import type { AttributeMapping } from '../../../../src/event/attribute-mapping.t
 import { createSnsPublisher } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createFakeSqs } from '../../../../src/testing/sqs/fake-sqs.ts'
-import { createFakeTopic } from '../../../support/fake-topic.ts'
+import { createFakeTopic } from '../../../support/services/fake-topic.ts'
 import { upTo } from '../../../support/up-to.ts'
 import { eventMessage, TIME } from './event-message.ts'
 

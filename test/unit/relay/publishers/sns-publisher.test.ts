@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { createSnsPublisher, type SnsPublisherOptions } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { planRequests } from '../../../../src/relay/sender.ts'
 import { clientSettings } from '../../../../src/testing/fake-client.ts'
-import { createFakeTopic, snsError } from '../../../support/fake-topic.ts'
+import { createFakeTopic, snsError } from '../../../support/services/fake-topic.ts'
 import { eventMessage } from './event-message.ts'
 
 function open(options: Partial<SnsPublisherOptions> = {}, topic = createFakeTopic('news')) {

@@ -2,8 +2,8 @@ import type { SendMessageBatchCommandOutput, SendMessageBatchRequestEntry } from
 import { describe, expect, it } from 'vitest'
 import type { OutgoingMessage } from '../../../../src/relay/destinations.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
-import { proves } from '../../../support/cases.ts'
-import { awsError } from '../../../support/faults.ts'
+import { awsError } from '../../../support/faults/faults.ts'
+import { proves } from '../../../support/project/cases.ts'
 
 const FIFO = 'https://sqs.us-east-1.amazonaws.com/123/orders.fifo'
 const message = (n: number, body = `{"n":${n}}`): OutgoingMessage => ({

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../../src/relay/run.ts'
 import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
 import { runs, TRIES_ALL } from '../../../model/runs.ts'
-import { proves } from '../../../support/cases.ts'
-import { arrivals } from '../../../support/fake-queue.ts'
 import { orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
-import { createRelayWorld, driven, type RelayWorld } from '../../../support/relay-world.ts'
+import { proves } from '../../../support/project/cases.ts'
+import { arrivals } from '../../../support/services/fake-queue.ts'
+import { createRelayWorld, driven, type RelayWorld } from '../../../support/setups/relay-world.ts'
 
 const MINUTE = 60_000
 const LONG = TRIES_ALL ? 20_000 : 4000

@@ -2,8 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../../src/relay/run.ts'
 import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
 import { HEARTBEAT_PK } from '../../../../src/table/heartbeat.ts'
-import { proves } from '../../../support/cases.ts'
-import { arrivals } from '../../../support/fake-queue.ts'
 import {
   deadRow,
   keyOfRow,
@@ -13,7 +11,9 @@ import {
   stateOf,
   unorderedRow,
 } from '../../../support/outbox-rows.ts'
-import { createRelayWorld, driven, type RelayWorld, records } from '../../../support/relay-world.ts'
+import { proves } from '../../../support/project/cases.ts'
+import { arrivals } from '../../../support/services/fake-queue.ts'
+import { createRelayWorld, driven, type RelayWorld, records } from '../../../support/setups/relay-world.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
