@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
-import { connectRoutes } from '../../../functions/runtime/destinations.ts'
-import { readRelaySettings, VARIABLES } from '../../../src/deployment/settings.ts'
-import { ensureTemplates, permissionsOf } from '../../support/cdk/cdk.ts'
-import { runCommand } from '../../support/command-line.ts'
+import { formatTemplate, MAX_BODY_BYTES } from '../../../../cdk/template/format-template.ts'
+import { connectRoutes } from '../../../../functions/runtime/destinations.ts'
+import { readRelaySettings, VARIABLES } from '../../../../src/deployment/settings.ts'
+import { ensureTemplates, permissionsOf } from '../../../support/cdk/cdk.ts'
+import { runCommand } from '../../../support/command-line.ts'
 
 const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'OperatorPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
 

@@ -1,6 +1,6 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { ensureTemplates } from '../../support/cdk/cdk.ts'
-import { upTo } from '../../support/up-to.ts'
+import { ensureTemplates } from '../../../support/cdk/cdk.ts'
+import { upTo } from '../../../support/up-to.ts'
 import { openProject } from './edit-kit.ts'
 
 let project: Awaited<ReturnType<typeof openProject>>

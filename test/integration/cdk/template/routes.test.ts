@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { beforeAll, describe, expect, inject, it } from 'vitest'
-import { ACTIONS } from '../../../cdk/grants.ts'
-import { ensureTemplates, statementsIn } from '../../support/cdk/cdk.ts'
+import { ACTIONS } from '../../../../cdk/grants.ts'
+import { ensureTemplates, statementsIn } from '../../../support/cdk/cdk.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -14,9 +14,9 @@ import {
   type Resources,
   resourceNamed,
   variablesOf,
-} from '../../support/cdk/routed-functions.ts'
-import { runCommand } from '../../support/command-line.ts'
-import { upTo } from '../../support/up-to.ts'
+} from '../../../support/cdk/routed-functions.ts'
+import { runCommand } from '../../../support/command-line.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 const topic = { kind: 'sns-topic', name: 'visits', body: 'data', attributes: { country: 'data.country' } }
 const ROUTES = [

@@ -1,9 +1,9 @@
 import { mkdir, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { afterEach, beforeAll, beforeEach, expect, inject, it } from 'vitest'
-import { ensureTemplates } from '../../support/cdk/cdk.ts'
-import { runCommand } from '../../support/command-line.ts'
-import { upTo } from '../../support/up-to.ts'
+import { ensureTemplates } from '../../../support/cdk/cdk.ts'
+import { runCommand } from '../../../support/command-line.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 const ROOT = process.cwd()
 const LOCAL = 'TemplateURL: infra/template.json'

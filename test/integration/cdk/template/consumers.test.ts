@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, onTestFinished, vi } from 'vitest'
-import { ensureTemplates, statementsIn, textOf } from '../../support/cdk/cdk.ts'
+import { ensureTemplates, statementsIn, textOf } from '../../../support/cdk/cdk.ts'
 import {
   deployedRoutes,
   deployedText,
@@ -12,10 +12,10 @@ import {
   type Resources,
   resourceNamed,
   variablesOf,
-} from '../../support/cdk/routed-functions.ts'
-import { runCommand } from '../../support/command-line.ts'
-import { gapsIn } from '../../support/gaps.ts'
-import { upTo } from '../../support/up-to.ts'
+} from '../../../support/cdk/routed-functions.ts'
+import { runCommand } from '../../../support/command-line.ts'
+import { gapsIn } from '../../../support/gaps.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-services/${name}.ts`)
 
@@ -429,7 +429,7 @@ it('`template --verify` adds a `verify` Lambda function with access to every led
 
 it('`template` warns of a missing outbox only if the ledger is not the default', async () => {
   const mail = options('mail', [], { handlers: [{ name: 'send', types: ['a'], emits: ['a'] }] })
-  const code = `import { createLedger } from '${new URL('../../../src/consumer/index.ts', import.meta.url)}'
+  const code = `import { createLedger } from '${new URL('../../../../src/consumer/index.ts', import.meta.url)}'
     export const mail = { ...${mail}, ledger: createLedger() }
     export const patched = { ...mail, name: 'patched', ledger: Object.assign(createLedger(), { claim() {} }) }`
   const { err } = await write([await source('default-ledger.mts', code)])

@@ -2,10 +2,10 @@ import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, inject } from 'vitest'
-import type { Template } from '../../../src/cli/template/cloudformation.ts'
-import { runCommand } from '../../support/command-line.ts'
+import type { Template } from '../../../../src/cli/template/cloudformation.ts'
+import { runCommand } from '../../../support/command-line.ts'
 
-const SHIPPED = pathToFileURL(join(import.meta.dirname, '../../../examples/template-edits.mjs'))
+const SHIPPED = pathToFileURL(join(import.meta.dirname, '../../../../examples/template-edits.mjs'))
 
 /** The text of an edit that has `body` on line 4. */
 export const editWith = (body: string): string => `import * as edits from '${SHIPPED}'
