@@ -31,7 +31,15 @@ export function checkOptions(owner: string, options: object, allowed: Readonly<R
   if (clock !== undefined && typeof clock?.now !== 'function') throw invalidSetting('clock', 'must be a Clock')
 }
 
-/** Validates options with {@link checkOptions}, and returns them {@link withInherited}. */
+/**
+ * Validates options with {@link checkOptions}, and returns them {@link withInherited}. Use this, and then only its
+ * result, if the options are ever spread or copied, also by a function that you pass them to. A copy of the original
+ * loses its getters, so a class's `dryRun` would be ignored. Choose another function only in these cases:
+ *
+ * - `checkOptions`, if each option is read by its name from the original object.
+ * - `withInherited`, if you copy options that are validated elsewhere.
+ * - `checkOptionsLeniently`, if a release has accepted unknown options there. A copy then needs `withInherited` too.
+ */
 export function readOptions<Options extends object>(
   owner: string,
   options: Options,
