@@ -180,6 +180,14 @@ export async function eraseCopies(
         system.clock.now(),
         `SQS did not show ${pluralize(hidden, 'message')}, so a copy may be there. Resolve the other dead letters, then run \`forget\` again`,
       )
+
+    const { delayed } = await readDepthWithDelayed(system.sqs, queueUrl)
+    if (delayed > 0)
+      await remain(
+        queueUrl,
+        system.clock.now(),
+        `its DelaySeconds hides ${pluralize(delayed, 'message')}, so a copy may be there. Run \`forget\` again after that delay`,
+      )
   }
 
   return { messages, remains }

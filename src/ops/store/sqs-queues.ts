@@ -46,9 +46,10 @@ export async function receiveFromDlq({ client, deadLetterQueueUrl }: DeadLetterQ
   return Messages
 }
 
-/** Counts all messages in the dead-letter queue, approximately. Undefined if that fails. */
+/** Counts the visible and in-flight messages in the dead-letter queue, approximately. Undefined if that fails. */
 export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<number | undefined> {
-  return countAllMessages(client, deadLetterQueueUrl).catch(() => undefined)
+  const { visible, inFlight, unread } = await readQueueDepth(client, deadLetterQueueUrl)
+  return unread === undefined ? visible + inFlight : undefined
 }
 
 /** Sends the messages to the main queue in one batch request, and returns those that SQS accepted. */

@@ -233,3 +233,11 @@ describe('while SQS reports a possibly stale message count of 0, `forget`', () =
     expect(await places(shop)).toBeUndefined()
   })
 })
+
+it("a copy that waits for the DLQ's `DelaySeconds` makes neither a list nor a redrive incomplete", async () => {
+  const shop = openWiredShop()
+  shop.deadLetters.setAttributes({ DelaySeconds: '900' })
+  await shop.order(['k'])
+  expect(await listDeadLetters(shop.system)).toMatchObject({ items: [{}], hidden: 0 })
+  expect(await redrive(shop.system, { select: { all: true }, by: 'ann' })).toMatchObject({ done: 1, hidden: 0 })
+})
