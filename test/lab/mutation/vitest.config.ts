@@ -9,10 +9,10 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  * left out, because they take too long for each change.
  */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
-  event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/event-survives'],
+  event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/producer/event-survives'],
   table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'dispatch/'],
   outbox: ['outbox/', 'misuse', 'contract/row-', 'table/dynamo-create-', 'hostile/data', 'hostile/options'],
-  dispatch: ['dispatch/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/deep-tail'],
+  dispatch: ['dispatch/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/relay/deep-tail'],
   relay: [
     'relay/',
     'dispatch/',
@@ -22,22 +22,21 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
     'hostile/publishers',
     'hostile/records',
     'hostile/rows',
-    'model/plan-',
+    'model/relay/plan-',
     'model/pipeline/sender',
-    'model/deep-tail',
+    'model/relay/deep-tail',
   ],
   ledger: [
     'ledger/',
     'misuse',
     'contract/ledger',
-    'model/coalesce',
-    'model/ledger-',
+    'model/consumer/coalesce',
     'hostile/answers',
     'handler/',
     'consumer/',
     'ops/',
   ],
-  handler: ['handler/', 'consumer/', 'worker/', 'misuse', 'hostile/handlers', 'ops/forget/', 'model/scenarios'],
+  handler: ['handler/', 'consumer/', 'worker/', 'misuse', 'hostile/handlers', 'ops/forget/', 'model/handler/scenarios'],
   consumer: [
     'consumer/',
     'handler/',
@@ -45,11 +44,11 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
     'contract/consumer-',
     'hostile/messages',
     'hostile/handlers',
-    'model/dead-letter-copy',
+    'model/dead-letters/dead-letter-copy',
     'ops/forget/races',
   ],
-  worker: ['worker/', 'model/scenarios', 'model/worker'],
-  ops: ['ops/', 'worker/', 'consumer/hold-survives', 'model/replay.', 'model/plan-', 'hostile/tools'],
+  worker: ['worker/', 'model/handler/scenarios', 'model/worker/'],
+  ops: ['ops/', 'worker/', 'consumer/hold-survives', 'model/replay/replay.', 'model/relay/plan-', 'hostile/tools'],
 }
 
 class Judges extends BaseSequencer {
