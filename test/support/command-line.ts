@@ -1,9 +1,16 @@
 import { vi } from 'vitest'
-import { EXIT } from '../../src/cli/io.ts'
+import { beginCommand } from '../../src/cli/client-settings.ts'
+import { EXIT, type Io } from '../../src/cli/io.ts'
 import { runCli } from '../../src/cli/run-cli.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
 
 export type Ran = { readonly code: number; readonly out: string; readonly err: string }
+
+/** For a test that calls a part of the CLI directly. Its clients would otherwise use the last command's profile, proxy and signal. */
+export function resetCommand(): void {
+  const io: Pick<Io, 'env' | 'signal' | 'err'> = { env: {}, signal: new AbortController().signal, err: () => {} }
+  beginCommand(io as Io, undefined)
+}
 
 /** Runs the command as its own file does, without a terminal and with 80 columns. */
 export async function runCommand(

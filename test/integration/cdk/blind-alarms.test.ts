@@ -4,11 +4,14 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { Duration } from 'aws-cdk-lib'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { askCloudWatch } from '../../../src/cli/oldest-message.ts'
 import { pause, readStatus } from '../../../src/ops/index.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/cdk/queue-alarms.ts'
+import { resetCommand } from '../../support/command-line.ts'
 import { createRecorder, startLossySystem } from '../../support/setups/lossy-system.ts'
+
+beforeEach(resetCommand)
 
 const series = (held: readonly number[], deleted: readonly number[]): Periods =>
   held.map((messages, n) => ({

@@ -1,12 +1,15 @@
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { LambdaClient } from '@aws-sdk/client-lambda'
 import { SNSClient } from '@aws-sdk/client-sns'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
 import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
 import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
 import { checkQueueMappings } from '../../../src/ops/doctor/check-mappings.ts'
+import { resetCommand } from '../../support/command-line.ts'
 import { awsError } from '../../support/faults/faults.ts'
+
+beforeEach(resetCommand)
 
 afterEach(() => vi.restoreAllMocks())
 

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { CreateTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
-import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { PACKAGE_VERSION } from '../../../src/base/version.ts'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
@@ -27,9 +27,11 @@ import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } fr
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
-import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
+import { connectCommand, EXIT, resetCommand, runCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/setups/system-with-cli.ts'
 import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
+
+beforeEach(resetCommand)
 
 let world: TablesAndQueues
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { beginCommand } from '../../../src/cli/client-settings.ts'
 import { findSystem } from '../../../src/cli/find-system.ts'
 import type { Io } from '../../../src/cli/io.ts'
+import { resetCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/setups/system-with-cli.ts'
 
 const NESTED = 'shop-Outbox-1A2B3C4D5E6F7'
@@ -23,10 +23,8 @@ async function select(system: string, stacks: readonly string[]): Promise<string
   await serveParameters(
     Object.fromEntries(stacks.map((stack) => [`${stack}/Outbox`, { ...outbox, outboxTable: stack }])),
   )
-  // The clients would otherwise use the profile of the last command in this process.
-  const io = { env: {}, signal: new AbortController().signal } as Io
-  beginCommand(io, undefined)
-  return (await findSystem({ system, region: 'us-east-1' }, io, 'read')).system.outboxTable
+  resetCommand()
+  return (await findSystem({ system, region: 'us-east-1' }, { env: {} } as Io, 'read')).system.outboxTable
 }
 
 it.each([
