@@ -136,12 +136,14 @@ describe('restoring the outbox table', () => {
 
   it.each([
     ['sends no erased data, if `forget` is repeated before the restart', true],
-    ['otherwise sends it, although no handler runs a forgotten or discarded event', false],
+    ['otherwise sends it, although no handler runs a forgotten or discarded event that has waited', false],
   ])('%s', async (_, repeats) => {
     const shop = openShop(SEED)
     const page = await shop.read('operate/restore.md#restore-the-outbox-table')
     const timer = (name: string) => eventOf('order.reminder', { name, n: 0 }, { deliverAt: shop.now() + 10 * MINUTE })
     const forget = () => page.type(`forget ${idOf(shop, 'forgotten')} --undelivered --yes`)
+    // A consumer reads the tombstone only for a message that has waited for more than five seconds.
+    const sweepFirst = () => shop.deploy({ hasSweeper: true }).then(() => shop.pass(2 * MINUTE))
 
     page.says('Repeat each `forget` since the restore point, before you start anything')
     await restore(shop, {
@@ -150,7 +152,7 @@ describe('restoring the outbox table', () => {
         await forget()
         await shop.type(`discard ${idOf(shop, 'discarded')} --unfinished --reason test --yes`)
       },
-      deployed: repeats ? forget : nothing,
+      deployed: repeats ? forget : sweepFirst,
     })
     await shop.redriveAndFinish()
 
