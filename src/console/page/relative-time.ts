@@ -6,9 +6,13 @@ const SMALLER_UNITS = [
   { unit: 'hour', size: 3_600_000, limit: 24 },
 ] as const
 
-/** Formats a distance from now, rounded to the nearest whole unit: `in 7 days`, or `5 min. ago` if it is negative. */
+/**
+ * Formats a distance from now: `in 7 days`, or `5 min. ago` if it is negative. A future time is rounded to the nearest
+ * unit. An age is rounded down, so that it agrees with a duration beside it, such as `for 5 min 40 s`.
+ */
 export function relativeTime(ms: number): string {
-  const countOf = (size: number): number => Math.round(Math.abs(ms) / size)
+  const round = ms < 0 ? Math.floor : Math.round
+  const countOf = (size: number): number => round(Math.abs(ms) / size)
   const { unit, size } = SMALLER_UNITS.find((one) => countOf(one.size) < one.limit) ?? DAYS
   return RELATIVE.format(Math.sign(ms) * countOf(size), unit)
 }

@@ -14,8 +14,9 @@ it.each([
   ['in 1 min.', MINUTE - 100],
   ['in 40 sec.', 40_000],
   ['now', -400],
-  ['2 min. ago', -1.5 * MINUTE],
-  ['7 days ago', -6.9 * DAY],
+  ['45 sec. ago', -45_600],
+  ['1 min. ago', -1.5 * MINUTE],
+  ['6 days ago', -6.9 * DAY],
 ])('rounds a time to "%s"', (text, ms) => {
   expect(relativeTime(ms)).toBe(text)
 })
