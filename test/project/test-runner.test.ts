@@ -11,18 +11,25 @@ const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs')
 const spawnNode = (args: readonly string[], env = {}) =>
   spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8', env: { ...process.env, MODEL_RUNS: '', ...env } })
 
-/** Runs these tests with the project's settings. Returns the failure messages of each by its title, and any of the `file`. */
-function runTests(code: string, flags: readonly string[] = [], env = {}): Record<string, string[]> {
+/**
+ * Runs the tests of one or more files with the project's settings. Returns the failure messages of each test by its
+ * title, and any of a `file`.
+ */
+function runTests(files: string | string[], flags: readonly string[] = [], env = {}): Record<string, string[]> {
   mkdirSync(join(ROOT, '.vitest'), { recursive: true })
   const folder = mkdtempSync(join(ROOT, '.vitest/runner-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   mkdirSync(join(folder, 'test'))
-  writeFileSync(join(folder, 'test/a.quick.test.ts'), `import { afterAll, expect, it } from 'vitest'\n${code}`)
+  for (const [n, code] of [files].flat().entries()) {
+    writeFileSync(join(folder, `test/${n}.quick.test.ts`), `import { afterAll, expect, it, vi } from 'vitest'\n${code}`)
+  }
   const report = join(folder, 'report.json')
   spawnNode([VITEST, 'run', '--dir', folder, '--reporter', 'json', '--outputFile', report, ...flags], env)
-  const [{ assertionResults, message }] = JSON.parse(readFileSync(report, 'utf8')).testResults
-  const tests: { title: string; failureMessages: string[] }[] = assertionResults
-  if (message) tests.push({ title: 'file', failureMessages: [message] })
+  const tests: { title: string; failureMessages: string[] }[] = []
+  for (const { assertionResults, message } of JSON.parse(readFileSync(report, 'utf8')).testResults) {
+    tests.push(...assertionResults)
+    if (message) tests.push({ title: 'file', failureMessages: [message] })
+  }
   return Object.fromEntries(tests.map(({ title, failureMessages }) => [title, failureMessages]))
 }
 
@@ -64,6 +71,25 @@ it('a failed assertion fails its test, even if the tested code catches the error
     poll: [],
     file: once('expected 1 to be 777'),
   })
+})
+
+it('a test file inherits no variable, global, spy or fake timer from the file before it', () => {
+  const code = `
+    globalThis.files = (globalThis.files ?? 0) + 1
+    it('file ' + globalThis.files, () => {
+      const { ADDED, CHANGED, DELETED, STUBBED } = process.env
+      expect({ ADDED, CHANGED, DELETED, STUBBED }).toEqual({ CHANGED: 'old', DELETED: 'old' })
+      expect([globalThis.stubbed, vi.isMockFunction(Math.random), vi.isFakeTimers()]).toEqual([undefined, false, false])
+
+      Object.assign(process.env, { ADDED: 'new', CHANGED: 'new' })
+      delete process.env.DELETED
+      vi.stubEnv('STUBBED', 'new')
+      vi.stubGlobal('stubbed', 'new')
+      vi.spyOn(Math, 'random')
+      vi.useFakeTimers()
+    })`
+  const failures = runTests([code, code], ['--maxWorkers', '1'], { CHANGED: 'old', DELETED: 'old' })
+  expect(failures).toEqual({ 'file 1': [], 'file 2': [] })
 })
 
 it('a failing poll has the time to show its difference', () => {
