@@ -16,6 +16,7 @@ import { checkResult } from './define/check-result.ts'
 import { completeLedger } from './define/complete-ledger.ts'
 import type { HandlerContext } from './define/handler.ts'
 import { memoryOf } from './task/memory.ts'
+import { allowsTimers } from './timeout/allows-timers.ts'
 
 export type ProcessOnceOptions = {
   /**
@@ -190,10 +191,11 @@ export async function processOnce<Result>(
   const memory = memoryOf(ledger, clock)
   const dependencies = { ledger: complete, memory, ...safeInstruments(options), clock, outbox }
   const { signal = new AbortController().signal } = options
+  const limitsWaits = isOnLambda() && (await allowsTimers(clock))
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run, eventsAgain },
     arrival: { id: eventId, round, receiveCount, redriven: false },
-    time: { lease, deadline, signal, limitsWaits: isOnLambda() },
+    time: { lease, deadline, signal, limitsWaits },
     alone,
   })
   const outcome = await keepAlive(attempt)

@@ -8,7 +8,8 @@ afterEach(() => void vi.unstubAllEnvs())
 /** A warm process on Lambda. The answer to its first read of the pauses arrives only after `deliverAnswer`. */
 function open() {
   vi.stubEnv('AWS_LAMBDA_INITIALIZATION_TYPE', 'on-demand')
-  const clock = createManualClock()
+  // Without `sleepers`, `processOnce` does not recognize a manual clock, and limits its waits.
+  const { sleepers: _, ...clock } = createManualClock()
   const table = { client: createFakeDynamo().client, tableName: 'ledger', clock }
   const answer = Promise.withResolvers<void>()
   const delay = vi.fn().mockReturnValueOnce(answer.promise)
