@@ -9,7 +9,13 @@ import { type FoundEvent, hasNames, hasUnreadableBody } from '../find/find-event
 import type { Search } from '../find/search.ts'
 import { pluralize } from '../format.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
-import { LONGEST_RETENTION_MS, queueName, readDepthWithDelayed, readQueueTimes } from '../store/sqs-queues.ts'
+import {
+  deadLetterQueues,
+  LONGEST_RETENTION_MS,
+  queueName,
+  readDepthWithDelayed,
+  readQueueTimes,
+} from '../store/sqs-queues.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, type ConsumerResources, selectsHandler } from '../system.ts'
@@ -134,6 +140,11 @@ export async function eraseCopies(
     remains.push({ where: 'dead-letter queue', name: queueName(queueUrl), text, until, ...omitUndefined({ id }) })
   }
 
+  // Count these first. A copy whose delay ends between the search and a later count would be missed by both.
+  const depths = await Promise.all(
+    deadLetterQueues(system).map(({ deadLetterQueueUrl }) => readDepthWithDelayed(system.sqs, deadLetterQueueUrl)),
+  )
+
   let messages = 0
   let seen = 0
   const { queues } = await eachCopy(
@@ -181,7 +192,7 @@ export async function eraseCopies(
         `SQS did not show ${pluralize(hidden, 'message')}, so a copy may be there. Resolve the other dead letters, then run \`forget\` again`,
       )
 
-    const { delayed } = await readDepthWithDelayed(system.sqs, queueUrl)
+    const delayed = depths.find((depth) => depth.queueUrl === queueUrl)?.delayed ?? 0
     if (delayed > 0)
       await remain(
         queueUrl,

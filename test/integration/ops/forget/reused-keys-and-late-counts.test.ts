@@ -241,3 +241,24 @@ it("a copy that waits for the DLQ's `DelaySeconds` makes neither a list nor a re
   expect(await listDeadLetters(shop.system)).toMatchObject({ items: [{}], hidden: 0 })
   expect(await redrive(shop.system, { select: { all: true }, by: 'ann' })).toMatchObject({ done: 1, hidden: 0 })
 })
+
+it('`forget` deletes or reports a delayed DLQ copy, whenever its delay ends during the call', async () => {
+  let requests = 0
+  for (let endsBefore = 0; endsBefore <= requests; endsBefore++) {
+    const shop = openWiredShop({ withoutLetters: true })
+    shop.deadLetters.setAttributes({ DelaySeconds: '900' })
+    await shop.order(['k'])
+    shop.skip(5 * MINUTE)
+
+    requests = 0
+    const send = (command: never) => {
+      if (requests++ === endsBefore) shop.skip(11 * MINUTE)
+      return shop.system.sqs.send(command)
+    }
+    const sqs = Object.assign(Object.create(shop.system.sqs), { send })
+    const { messages, remains = [] } = await forget({ ...shop.system, sqs }, K, ANN)
+    const isReported = remains.some(({ where }) => where === 'dead-letter queue')
+    expect(messages === 1 || isReported, `the delay ends before request ${endsBefore}`).toBe(true)
+  }
+  expect(requests).toBeGreaterThan(1)
+})
