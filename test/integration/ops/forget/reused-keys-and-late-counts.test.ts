@@ -1,3 +1,4 @@
+import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { formatSequence } from '../../../../src/event/event.ts'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
@@ -261,4 +262,13 @@ it('`forget` deletes or reports a delayed DLQ copy, whenever its delay ends duri
     expect(messages === 1 || isReported, `the delay ends before request ${endsBefore}`).toBe(true)
   }
   expect(requests).toBeGreaterThan(1)
+})
+
+it('`forget` reports a delayed copy only for the DLQ that has it', async () => {
+  const shop = openWiredShop({ consumers: ['a', 'b'] })
+  const QueueUrl = shop.system.consumers[1]?.deadLetterQueueUrl
+  await shop.system.sqs.send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { DelaySeconds: '900' } }))
+  await shop.order(['k'])
+  shop.skip(5 * MINUTE)
+  expect(await forget(shop.system, K, ANN)).toMatchObject({ messages: 1, remains: [{ name: 'b-dead.fifo' }] })
 })
