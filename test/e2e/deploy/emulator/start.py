@@ -108,7 +108,10 @@ def parse_statement(statement, *more, **named):
 
 
 def retire_workers(name, **scope):
-    """Gives the function's later invocations new processes, and ends each old process when it is idle."""
+    """Gives the function's later invocations new processes, and ends each old process when it is idle.
+
+    It also runs after a deletion or an exception. It ignores the version and Region in `scope`, which only costs cold starts.
+    """
     with lambda_runtime._lock:
         keys = [key for key in lambda_runtime._workers if key.split(":")[-2] == name]
         retired = [worker for key in keys for worker in lambda_runtime._workers.pop(key)]
