@@ -1,4 +1,4 @@
-import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { GetQueueAttributesCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { formatSequence } from '../../../../src/event/event.ts'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
@@ -272,3 +272,25 @@ it('`forget` reports a delayed copy only for the DLQ that has it', async () => {
   shop.skip(5 * MINUTE)
   expect(await forget(shop.system, K, ANN)).toMatchObject({ messages: 1, remains: [{ name: 'b-dead.fifo' }] })
 })
+
+it.each(['late', 'unreadable'])(
+  'a second `forget` after the delay deletes a DLQ copy that the first has missed because the counts were %s',
+  async (counts) => {
+    const shop = openWiredShop({ withoutLetters: true })
+    shop.deadLetters.setAttributes({ DelaySeconds: '900' })
+    if (counts === 'late') shop.deadLetters.setCountLag(MINUTE)
+    await shop.order(['k'])
+
+    const send = async (command: object) => {
+      if (counts === 'unreadable' && command instanceof GetQueueAttributesCommand) throw new Error('no answer')
+      return shop.system.sqs.send(command as never)
+    }
+    const sqs = Object.assign(Object.create(shop.system.sqs), { send })
+    await forget({ ...shop.system, sqs }, K, ANN)
+    expect(shop.search('secret-k!')).not.toEqual([])
+
+    shop.skip(15 * MINUTE)
+    await forget(shop.system, K, ANN)
+    expect(shop.search('secret-k!')).toEqual([])
+  },
+)
