@@ -136,8 +136,8 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
 
 /**
  * Creates a Lambda handler for an SQS queue, which runs your handlers. Its event source mapping needs
- * `ReportBatchItemFailures`. If the queue or the ledger is down, the messages stay in the queue, and no attempt is used
- * up.
+ * `ReportBatchItemFailures`. If the queue or the ledger is down, the messages stay in the queue, and normally no attempt
+ * is used up.
  *
  * You can import the consumer's file without setting its environment variables. An invocation fails in these cases:
  * - A required environment variable is missing. The error names it.

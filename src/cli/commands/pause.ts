@@ -50,7 +50,7 @@ export function pauseCommand(io: Io): Command {
       const lines = [
         ...pauses.map((one) => `${pauseText(one, systemClock.now(), { dryRun: !yes })}.`),
         ...warnings.map((warning) => `! ${warning}`),
-        yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
+        yes ? 'The pause normally takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
 
       const { tally, open } = await countOpen(system, name)

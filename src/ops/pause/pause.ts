@@ -49,10 +49,10 @@ export type PauseReport = KnownNames & {
 }
 
 /**
- * Pauses a handler or a consumer. Within 10 seconds, it stops starting new events. They wait in their queue, in order,
- * and use up no attempts. The pause is stored in the ledger, so it survives deployments. Paused messages count toward
- * the SQS limit of 120,000 in-flight messages, at which the queue stops delivering. `warnings` tells you if the queue
- * already has half that many.
+ * Pauses a handler or a consumer. It normally stops starting new events within 10 seconds. They wait in their queue,
+ * in order, and use up no attempts. The pause is stored in the ledger, so it survives deployments. Paused messages
+ * count toward the SQS limit of 120,000 in-flight messages, at which the queue stops delivering. `warnings` tells you
+ * if the queue already has half that many.
  *
  * Throws `INVALID_SETTING` for invalid options, or if the consumer's `handlers` are listed in your configuration and
  * the name matches none of them. Throws AWS SDK errors unchanged.
