@@ -61,7 +61,8 @@ export type HandlerOptions<Limited extends Event = Event> = {
    * What happens to the rest of a group after one of its events becomes a dead letter. With `'continue'`, the handler
    * still gets the later events, so a redrive arrives out of order. With `'hold'`, they wait in the ledger until you
    * redrive or discard the dead letter. That holds only the events of this handler name, so handle all types that must
-   * stay in order under one name. `'hold'` needs a FIFO queue. Default: `'continue'`.
+   * stay in order under one name. For a deployed handler, that is a rename: see "Rename a handler" in
+   * docs/guides/changes.md. `'hold'` needs a FIFO queue. Default: `'continue'`.
    */
   readonly onDeadLetter?: 'continue' | 'hold'
   /**

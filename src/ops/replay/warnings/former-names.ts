@@ -12,8 +12,8 @@ import type { ReplayOptions } from '../selection/replay-options.ts'
 export type FormerName = { readonly name: string; readonly former: string; readonly until: number }
 
 /**
- * Finds possible earlier names of a handler: removed handlers that share an event type with it, and were never deployed
- * together with it. Renames are not recorded, so a replay uses this guess only for warnings.
+ * Finds possible earlier names of a handler: handlers that once took one of its event types, but never together with
+ * it. Renames are not recorded, so a replay uses this guess only for warnings.
  */
 export function formerNames(consumer: WiredConsumer, name: string): readonly FormerName[] {
   const { manifests = [], namesakes = [] } = consumer
@@ -21,9 +21,10 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
   if (!present.includes(name)) return []
 
   const types = typesOfHandler(consumer, name)
+  const moved = namesakes.flatMap(handlersOf)
   const beside = new Set([
     ...present,
-    ...namesakes.flatMap(handlersOf),
+    ...moved,
     ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames),
   ])
   const removed = [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
@@ -33,14 +34,16 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
     return sharesType ? [{ name, former, until: ranUntil(last) }] : []
   })
 
-  // Handlers of several types can share a name. If only one of them was renamed, that name still exists.
+  // Handlers of several types can share a name. So the old name may still exist, or the new one may have existed
+  // beside it for another type.
   const remaining = (types ?? []).flatMap((type) => {
     const { handlers } = historyOf({ manifests }).ofType(type)
     const hasLeftType = (one: string): boolean =>
-      present.includes(one) && typesOfHandler(consumer, one)?.includes(type) === false
+      present.includes(one) ? typesOfHandler(consumer, one)?.includes(type) === false : !moved.includes(one)
     return handlers.filter((one) => hasLeftType(one.name) && !one.beside.has(name))
   })
   const lastRuns = new Map(remaining.sort((a, b) => a.until - b.until).map((one) => [one.name, one.until]))
+  for (const { former } of removed) lastRuns.delete(former)
 
   return [...removed, ...Array.from(lastRuns, ([former, until]) => ({ name, former, until }))]
 }
