@@ -46,9 +46,12 @@ type Options = Filter &
     readonly retrying?: boolean
     readonly parked?: boolean
     readonly scan?: boolean
+    readonly json?: boolean
   }
 
 type Context = FoundSystem & { readonly options: Options; readonly args: readonly string[]; readonly io: Io }
+
+const NAMED_GROUPS = 20
 
 const REDRIVE = {
   name: 'redrive',
@@ -192,13 +195,15 @@ async function act(
     onOutcome: (outcome: RedriveOutcome) => outcomes.push(outcome),
   }
 
+  const internals = {
+    ...(yes && { onUncertain: warnOfRepeats(io) }),
+    ...(!options.json && { maxGroups: NAMED_GROUPS }),
+  }
+
   const summary = await withResumption(
     io,
     { systemFlags, takesParked: parked === true || ids !== undefined },
-    (resumption) =>
-      actOnSelection(name, system, request, { resumption, ...(yes && { onUncertain: warnOfRepeats(io) }) }).finally(
-        progress.end,
-      ),
+    (resumption) => actOnSelection(name, system, request, { resumption, ...internals }).finally(progress.end),
   ).catch((error: unknown) => reportPartialFailure(io, error, outcomes, done))
   return summary && { ...selected, summary, outcomes }
 }

@@ -11,6 +11,7 @@ import { type DeadItem, itemState } from '../stored-messages/dead-item.ts'
 import { eachCopy, type RemoveCopies } from '../stored-messages/each-copy.ts'
 import { resumeHolds, stalledHolds } from '../stored-messages/holds.ts'
 import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.ts'
+import type { OtherHandlerWarnings } from '../stored-messages/other-handlers.ts'
 import { createOrderCheck, type OrderVerdict } from '../stored-messages/overtaken.ts'
 import { readCommittedPages } from '../stored-messages/paged-letters.ts'
 import { createRedrive, type LetterTarget, REFUSED, type Resolution } from '../stored-messages/resolve-letters.ts'
@@ -39,6 +40,7 @@ export type ActionRun = SelectorOptions & {
   readonly resumption: Resumption
   readonly unchecked: SkippedChecks
   readonly warnings: Set<string>
+  readonly otherHandlers: OtherHandlerWarnings
   /**
    * Checks whether a redriven event would be blocked in its FIFO queue by a waiting event of the same group. Returns
    * that waiting event.
@@ -172,11 +174,11 @@ function redriveAction(run: LetterRun, act: HistoryEntry): Action {
     return item.state === 'unknown' && select.ids === undefined ? MAY_BE_HANDLED : undefined
   }
 
-  const checkPlace = async ({ letter }: LetterTarget): Promise<Partial<LetterResult>> =>
-    omitUndefined({
-      overtaken: await checkOrder(letter.item, letter),
-      queuedBehind: await run.checkWaits(letter.item, letter),
-    })
+  const checkPlace = async ({ letter }: LetterTarget): Promise<Partial<LetterResult>> => {
+    const { overtaken, ahead } = await checkOrder(letter.item, letter)
+    run.otherHandlers.add({ ...letter.item, handler: as ?? letter.name }, ahead)
+    return omitUndefined({ overtaken, queuedBehind: await run.checkWaits(letter.item, letter) })
+  }
 
   return {
     resolve: async (page, onResult) => {

@@ -24,7 +24,9 @@ export function createParkedCounter(): {
       if (events === 0) return []
 
       const after = holds.length === 1 ? 'the dead letter of the group is' : 'the dead letters of their groups are'
-      return [`${pluralize(events, 'parked event follows', 'parked events follow')} in order, once ${after} handled.`]
+      return [
+        `${pluralize(events, 'parked event follows', 'parked events follow')} in order within each handler, once ${after} handled.`,
+      ]
     },
   }
 }

@@ -22,6 +22,7 @@ import { type RowChange, redriveDeadRow } from '../store/dynamo-row-changes.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
 import type { OnlyQueued } from '../stored-messages/only-queued.ts'
+import { createOtherHandlerWarnings } from '../stored-messages/other-handlers.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
@@ -91,9 +92,10 @@ export type RedriveOutcome = DeadItem & {
    */
   readonly note?: string
   /**
-   * `yes` if later events of the group were already handled or are on their way, so that the redriven event may
-   * overwrite newer state. `unknown` if this could not be checked, for example because the rows of the later events
-   * have expired. Set only by a redrive.
+   * `yes` if this handler has handled later events of the group or will get them first, so that the redriven event may
+   * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, the summary's
+   * `warnings` name the other handlers. `unknown` if this could not be checked, for example because the rows of the
+   * later events have expired. Set only by a redrive.
    */
   readonly overtaken?: 'yes' | 'unknown'
   /**
@@ -157,10 +159,13 @@ export type RedriveSummary = WithSkippedChecks &
   }
 
 /**
- * Sends the selected dead letters again, in order within each group. You can also select events that are waiting behind
+ * Sends the selected dead letters again, oldest first in each group. You can also select events that are waiting behind
  * a dead letter (`parked`). Only handlers that have not finished run again. A dead letter in the ledger stays listed as
  * `redriven` until it is handled. With `as`, the events waiting behind a dead letter move to the new handler name with
  * it. A handler that has committed pages of work resumes from its cursor, even under a new name.
+ *
+ * Parked events run right after their own dead letter, so they can overtake a dead letter of another handler. Read
+ * `warnings` and each outcome's `overtaken` in a dry run first.
  *
  * You can interrupt the call at any time, repeat it for the rest, and run it concurrently. A message is deleted from
  * the dead-letter queue only after the consumer's queue has accepted it. Events that fail again during the redrive stay
@@ -216,6 +221,8 @@ type Internals = {
   readonly resumption?: Resumption
   /** Called before a dead letter is sent whose external call may have succeeded. */
   readonly onUncertain?: (item: DeadItem) => void
+  /** How many groups a warning names. Default: all. */
+  readonly maxGroups?: number
 }
 
 /** Runs a redrive or discard: first on the consumers' dead letters, then on dead outbox rows. */
@@ -223,7 +230,7 @@ export async function actOnSelection(
   action: ActionRun['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
-  { tree, onUncertain, resumption = createResumption() }: Internals = {},
+  { tree, onUncertain, maxGroups, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
@@ -283,6 +290,7 @@ export async function actOnSelection(
     calls,
     unchecked,
     warnings,
+    otherHandlers: createOtherHandlerWarnings(),
   }
 
   let rest: RunTotals = { hidden: 0, leftover: 0 }
@@ -307,7 +315,7 @@ export async function actOnSelection(
       counts: taken.read(),
       spared: spared.read(),
       woken: resumption.woken() || undefined,
-      warnings: undefinedIfEmpty([...(calls?.warnings() ?? []), ...warnings]),
+      warnings: undefinedIfEmpty([...(calls?.warnings() ?? []), ...warnings, ...pass.otherHandlers.read(maxGroups)]),
       notes: undefinedIfEmpty(followers?.notes() ?? []),
       onlyQueued: undefinedIfEmpty(onlyQueued),
     }),
@@ -344,7 +352,8 @@ async function actOnRows(
     if (action === 'discard' && isShared) return report([item], SHARED)
 
     const warning =
-      action === 'redrive' && omitUndefined({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
+      action === 'redrive' &&
+      omitUndefined({ overtaken: (await checkOrder(item)).overtaken, queuedBehind: await checkWaits(item) })
     const doubt = omitUndefined({ note: await calls?.ofRow(item) })
 
     await pace()

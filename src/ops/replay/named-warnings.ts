@@ -3,9 +3,9 @@ import { sha256 } from '../../event/event.ts'
 import { keyText, type RowKey, rowNames } from '../../table/row.ts'
 import { formatTime, groupText, shellQuote } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
+import { createOtherHandlerWarnings, type OtherRun } from '../stored-messages/other-handlers.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
 import type { CheckedSystem } from '../system.ts'
-import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { ChosenDelivery } from './choose-named.ts'
 import type { ListedReplay } from './dynamo-replay-record.ts'
@@ -40,10 +40,16 @@ export async function namedWarnings(
   const since = system.clock.now() - QUEUED_MS
   const warnings: (string | false)[] = []
 
-  for (const [handler, events] of Map.groupBy(planned, ({ name }) => name)) {
+  const byHandler = Map.groupBy(planned, ({ name }) => name)
+  const inPlace = new Set<string>()
+  for (const [handler, events] of byHandler) {
     // With `again`, an event of an earlier list runs once more, and then in its place.
     const recent = again ? [] : others.filter(({ round, named }) => round > since && named?.handlers.includes(handler))
     const sentBefore = new Set(recent.flatMap(({ named }) => named?.marks ?? []))
+    for (const { id, key } of events) if (!sentBefore.has(rowKeyHash(key))) inPlace.add(`${handler} ${id}`)
+  }
+
+  for (const [handler, events] of byHandler) {
     const unseen = missing ? [] : events.filter(({ own, first }) => own === undefined && first > since)
     const replayed = again ? events.filter(({ wasReplayed }) => wasReplayed) : []
 
@@ -53,7 +59,7 @@ export async function namedWarnings(
       replayed.length > 0 &&
         `An earlier replay has already run ${exampleEventsText(replayed)} in ${handler}. With --again, the handler runs once more.`,
       ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),
-      ...(await orderWarnings(system, consumer, events, sentBefore)),
+      ...(await orderWarnings(system, consumer, events, (run) => inPlace.has(`${run.handler} ${run.id}`))),
     )
   }
 
@@ -61,30 +67,34 @@ export async function namedWarnings(
 }
 
 /**
- * Names the groups in which a later event of the handler runs before one of `events`. That includes an event of an
- * earlier list (`sentBefore`), which may still be queued.
+ * Names the groups in which a later event runs before one of `events`, in their handler or in another one. Only this
+ * list's deliveries run in their place, except those of an earlier list, which may still be queued.
  */
 async function orderWarnings(
   system: CheckedSystem,
   consumer: WiredConsumer,
   events: readonly PlannedDelivery[],
-  sentBefore: ReadonlySet<string>,
+  runsInPlace: (run: Pick<OtherRun, 'handler' | 'id'>) => boolean,
 ): Promise<readonly string[]> {
   const handler = events[0]?.name ?? ''
   const itemOf = ({ id, type, key }: PlannedDelivery): DeadItem => {
     return { where: 'message', id, handler, type, reason: '', since: 0, ...rowNames(key) }
   }
   const groups = [...Map.groupBy(events, ({ key }) => key.pk).values()].map((group) => {
-    const fresh = group.filter(({ key }) => !sentBefore.has(rowKeyHash(key)))
+    const fresh = group.filter(({ id }) => runsInPlace({ handler, id }))
     return (fresh.length > 0 ? fresh : group).map(itemOf)
   })
 
   const ownLedger = { ...system, consumers: [consumer], ledgerTables: [] }
-  const check = createOrderCheck(ownLedger, groups.flat(), undefined, typesOfHandler(consumer, handler))
+  const check = createOrderCheck(ownLedger, groups.flat(), undefined, consumer)
+  const otherHandlers = createOtherHandlerWarnings()
   const late = { yes: [] as string[], unknown: [] as string[] }
   await forEachConcurrently(groups, CONCURRENT_GROUPS, async ([first]) => {
-    const overtaken = first && (await check(first))
-    if (first && overtaken) late[overtaken].push(groupText(first))
+    if (first === undefined) return
+    const { overtaken, ahead } = await check(first)
+    const notRepeated = ahead.filter((run) => !runsInPlace(run))
+    if (overtaken) late[overtaken].push(groupText(first))
+    otherHandlers.add(first, notRepeated)
   })
 
   return (['yes', 'unknown'] as const)
@@ -93,6 +103,7 @@ async function orderWarnings(
       (kind) =>
         `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${late[kind].sort().join(', ')}. They do not run again after the events of this list, so the handler can end with an old state. If it keeps only the latest state, replay the whole group instead, with --source and --group.`,
     )
+    .concat(otherHandlers.read())
 }
 
 /** A record without a command does not tell its handlers. That of `replay --missing` has a space in its name. */

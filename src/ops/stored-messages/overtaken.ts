@@ -2,6 +2,7 @@ import { isFifo } from '../../base/queue-urls.ts'
 import { formatSequence } from '../../event/event.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import type { LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import { rowNames } from '../../table/row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -11,8 +12,9 @@ import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
-import { type DeployedConsumers, readDeployedConsumers } from '../wiring/wiring.ts'
+import { type DeployedConsumers, readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'
+import { findOtherRuns, type OtherRun, type Receiver, runsAheadOf } from './other-handlers.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
 /**
@@ -21,19 +23,28 @@ import type { DeadLetter } from './stored-letters.ts'
  */
 export type OrderVerdict = 'yes' | 'unknown' | undefined
 
+/** `overtaken` is about the event's own handler. `ahead` has the later events that other handlers can run first. */
+type OrderResult = { readonly overtaken: OrderVerdict; readonly ahead: readonly OtherRun[] }
+
 /**
- * What was learned by checking a group's events from newest to oldest. Each field is a sequence number:
+ * What was learned by checking a group's events from newest to oldest. Its numbers are sequence numbers:
  * - `handled`: the newest event that has run, or will run, before the redriven event.
  * - `checked`: the oldest event that was checked.
  * - `doubted`: the newest event for which this is unclear, because the handler's event types are unknown.
+ * - `others`: the checked events that only other handlers of the consumer take.
  */
-type HandledUpTo = { readonly handled: number; readonly checked: number; readonly doubted: number }
+type HandledUpTo = {
+  readonly handled: number
+  readonly checked: number
+  readonly doubted: number
+  readonly others: readonly OtherRun[]
+}
 
 /**
  * What the order check knows about a handler. `isHeld`: it makes a group's later events wait until the dead letter is
  * resolved. `types`: the event types that it subscribes to, if known.
  */
-type HandlerFacts = { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
+type HandlerFacts = Receiver & { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
 
 /** The maximum number of events per group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
@@ -41,7 +52,7 @@ const MAX_LOOKUPS = 200
 /**
  * Creates a function that checks whether a dead letter would run out of order if it were redriven, because later events
  * of its group run first. `as` is the handler's new name, if any. A replay has no stored messages, so it passes the
- * handler's `types`.
+ * handler's `consumer`.
  *
  * Call the function for a group's dead letters in order, before sending them. The first call reads the group's events
  * from newest to oldest, and later calls reuse that result.
@@ -50,30 +61,34 @@ export function createOrderCheck(
   system: CheckedSystem,
   dead: readonly DeadItem[],
   as?: string,
-  types?: HandlerFacts['types'],
-): (item: DeadItem, letter?: DeadLetter) => Promise<OrderVerdict> {
+  consumer?: WiredConsumer,
+): (item: DeadItem, letter?: DeadLetter) => Promise<OrderResult> {
   const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
   const known = new Map<string, Promise<HandledUpTo | undefined>>()
   const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
 
   let deployed: Promise<DeployedConsumers> | undefined
-  const typesOf = async ({ ledger, name }: DeadLetter): Promise<HandlerFacts['types']> => {
+  const consumersOn = async ({ ledger }: DeadLetter): Promise<readonly WiredConsumer[]> => {
     deployed ??= readDeployedConsumers({ ...system, ledgerTables: [] }, new Set())
-    const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-    // A consumer that the handler has left knows only its former types.
-    const running = sharing.filter((one) => runsHandler(one, as ?? name))
-    return [...running, ...sharing].map((one) => typesOfHandler(one, as ?? name)).find((types) => types !== undefined)
+    return (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
   }
 
-  const comesFirst = async (
-    { where, handler, type }: DeadItem,
-    row: RowSummary,
-    { isHeld, types }: HandlerFacts,
-  ): Promise<boolean | 'unknown'> => {
-    if (row.history.at(-1)?.action === 'discard') return false
-    if (where === 'row') return true
+  const readHandler = async ({ handler }: DeadItem, letter?: DeadLetter): Promise<HandlerFacts> => {
+    const name = as ?? letter?.name ?? handler
+    const consumers = letter ? await consumersOn(letter) : [consumer ?? []].flat()
+    const ledgerTable = letter?.ledger.tableName ?? consumer?.ledgerTable ?? ''
+    // A consumer that the handler has left knows only its former types.
+    const running = consumers.filter((one) => runsHandler(one, name))
+    const types = [...running, ...consumers].map((one) => typesOfHandler(one, name)).find((one) => one !== undefined)
+    return { names: [handler, name], ledgerTable, consumers, types, isHeld: staysHeld(letter) }
+  }
 
-    const { ledgerEntries } = await readFromAllLedgers(system, row.id)
+  const comesFirst = (
+    { handler, type }: DeadItem,
+    row: RowSummary,
+    { ledgerEntries }: LedgerEvent,
+    { isHeld, types }: HandlerFacts,
+  ): boolean | 'unknown' => {
     const own = ledgerEntries.filter(
       ({ name }) => name === as || handler === 'sqs' || selectsHandler(handler.replace(/\/-$/, ''), name),
     )
@@ -96,6 +111,7 @@ export function createOrderCheck(
     let checked = Number.POSITIVE_INFINITY
     let lookups = 0
     let doubted = -1
+    const others: OtherRun[] = []
 
     for await (const row of rows) {
       if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
@@ -104,23 +120,28 @@ export function createOrderCheck(
       if (item.where === 'row' && row.state !== 'relayed') continue
 
       lookups += 1
-      taker ??= { isHeld: staysHeld(letter), types: letter ? await typesOf(letter) : types }
-      const isFirst = await comesFirst(item, row, taker)
-      if (isFirst === true) return { handled: checked, checked, doubted }
+      taker ??= await readHandler(item, letter)
+      if (row.history.at(-1)?.action === 'discard') continue
+      if (item.where === 'row') return { handled: checked, checked, doubted, others }
+
+      const event = await readFromAllLedgers(system, row.id)
+      others.push(...findOtherRuns(taker, row, event))
+      const isFirst = comesFirst(item, row, event, taker)
+      if (isFirst === true) return { handled: checked, checked, doubted, others }
       // This later event has a different type, and might run first. Warn about it, unless the dead letter reached no
-      // handler (its name is `<consumer>/-`). Order is guaranteed only within a handler, so such a dead letter has no
-      // order relative to other types.
+      // handler (its name is `<consumer>/-`). Such a dead letter has no types to compare, so every queued event would
+      // cause this warning.
       if (isFirst === 'unknown' && !isConsumerWide(item.handler)) doubted = Math.max(doubted, checked)
     }
 
-    return { handled: -1, checked, doubted }
+    return { handled: -1, checked, doubted, others }
   }
 
   return async (item, letter) => {
     const unknown = staysHeld(letter) ? undefined : 'unknown'
     const { handler, source, group, sequence } = item
     if (source === undefined || group === undefined || sequence === undefined)
-      return letter !== undefined && hasForeignGroup(letter) ? unknown : undefined
+      return { overtaken: letter !== undefined && hasForeignGroup(letter) ? unknown : undefined, ahead: [] }
 
     const name = JSON.stringify([handler, source, group])
     if (!known.has(name)) {
@@ -129,9 +150,11 @@ export function createOrderCheck(
     }
 
     const progress = await known.get(name)
-    if (progress === undefined) return unknown
-    if (progress.handled > sequence) return 'yes'
-    return progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown
+    if (progress === undefined) return { overtaken: unknown, ahead: [] }
+
+    const ahead = runsAheadOf(sequence, progress.others)
+    if (progress.handled > sequence) return { overtaken: 'yes', ahead }
+    return { overtaken: progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown, ahead }
   }
 }
 

@@ -93,7 +93,7 @@ it('`show`, `dead-letters` and `redrive` agree on a group with one dead and thre
   await run()
   expect(await type('show shop --group g')).toContain('4 are not finished (1 dead, 3 parked).')
   expect(await type('dead-letters')).toContain('1 dead letter with 1 kind of failure, and 3 parked events.')
-  const follow = '3 parked events follow in order'
+  const follow = '3 parked events follow in order within each handler'
   expect(await type(`redrive ${id}`)).toMatch(new RegExp(`1 dead letter would be redriven.* ${follow}`))
   expect(await type('redrive --failure other')).not.toContain('follow in order')
   expect(await type('discard --all --parked --reason test')).toContain('and 3 parked events would be discarded')
