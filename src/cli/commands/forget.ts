@@ -57,7 +57,11 @@ export function forgetCommand(io: Io): Command {
 
       const tally = tallyOf(report)
       const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
-      const cautions = [describeUnreachable(unreachable), warnings.map((warning) => `! ${warning}`)]
+      const cautions = [
+        describeUnreachable(unreachable),
+        warnings.map((warning) => `! ${warning}`),
+        isGroup(ref) && ABOUT_TIMERS,
+      ]
       if (options.json) printToStderr(io, cautions)
       const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
 
@@ -80,8 +84,10 @@ export function forgetCommand(io: Io): Command {
         }
       }
 
-      if (report.events?.length === 0)
+      if (report.events?.length === 0) {
+        if (!options.json) printToStderr(io, cautions)
         throw usageError([notFound('forget', args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
+      }
 
       const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
       const plan = omitUndefined({
@@ -104,9 +110,15 @@ export function forgetCommand(io: Io): Command {
 
   addEventName(command)
     .option('--related', 'also erase all its effects: the events that its handlers wrote, and so on')
-    .option('--undelivered', 'also erase events that are not finished, or only queued. They are then never handled')
+    .option(
+      '--undelivered',
+      'also erase events that are not finished, or only queued. Your consumers then skip them, unless a message arrives within 5 seconds of being sent',
+    )
   return addConfirmOptions(command)
 }
+
+const ABOUT_TIMERS =
+  '! Timers and scheduled events have no group, so --group misses those that a producer wrote. Find them with `search --data --scan --json`, and erase each with `forget <id> --related --scan --undelivered`.'
 
 const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
 
@@ -160,9 +172,12 @@ function describeQueued(
 
 function describeUnreachable(unreachable: readonly UnreachableEvent[]): string | false {
   const names = unreachable.flatMap(({ destinations }) => destinations.map((name) => name ?? 'an unknown destination'))
+  const own = unreachable.some(({ mayReachConsumer }) => mayReachConsumer)
+    ? ' But --undelivered also stops your own consumers behind a topic or bus: they skip the event for good, even if it is not marked as unfinished.'
+    : ''
   return (
     unreachable.length > 0 &&
-    `! ${pluralize(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.`
+    `! ${pluralize(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.${own}`
   )
 }
 

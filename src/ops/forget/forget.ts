@@ -41,10 +41,11 @@ export type ForgetOptions = SearchOptions & {
   readonly reason?: string
   /**
    * Also erases events that are unsent, retrying or waiting behind a dead letter, and keeps handlers from running them.
-   * An event that is already in transit may still run once, which the report notes in `remains`.
+   * That includes your consumers behind a topic or bus. An event that is already in transit may still run once, which
+   * the report notes in `remains`.
    *
    * Without this option, an event that is still in an SQS queue is erased from the tables, but its handlers still run.
-   * The report lists them in `queuedFor`. Default: false.
+   * The report lists those that it can find in `queuedFor`. Default: false.
    */
   readonly undelivered?: boolean
   /** Also erases the event's direct and indirect follow-up events. Default: they are only listed. */
@@ -104,12 +105,13 @@ const CONCURRENCY = 8
  * `remains` nor `unchecked`.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
- * a dead letter.
+ * a dead letter. Timers and scheduled events have no group, so forget those that a producer wrote one by one.
  *
  * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
  * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),
- * backups, or data that your handlers have stored. Nor can it delete or stop a message that was sent to another
- * program's queue, a bus, a topic or a custom destination. The report does not list these places.
+ * backups, or data that your handlers have stored. Nor can it delete a message that was sent to another program's
+ * queue, a bus, a topic or a custom destination, or keep other programs from reading it. The report does not list these
+ * places.
  *
  * You can repeat the call if it fails. Unless `undelivered` is set, it throws `INVALID_USE` if an event is unsent, or a
  * handler has started but not finished it. It also throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
@@ -129,7 +131,7 @@ type TracedReport = {
   readonly unerased: ReadonlySet<string>
   /** Finds the destinations that `forget` cannot reach. */
   readonly trace: () => Promise<readonly UnreachableEvent[]>
-  /** Names the attributes that a message lost when its group was resumed. */
+  /** Names the attributes that a message lost when its group was resumed, and unrelated DLQs with delayed messages. */
   readonly warnings: readonly string[]
 }
 
@@ -205,7 +207,7 @@ export async function forgetAndTrace(
   const copies = goesOn() ? await eraseCopies(checked, events, erased, search, reused).catch(defer) : undefined
   const queued = goesOn() ? await remnantsInQueues(checked, after).catch(defer) : undefined
 
-  const warnings = new Set<string>()
+  const warnings = new Set<string>(copies?.warnings)
   await resumeHolds(checked, {
     resumption,
     warnings,

@@ -23,6 +23,7 @@ import { ifAllowed } from '../unchecked.ts'
 import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { createBlockCheck } from './blocked.ts'
+import { findSuspectQueues } from './delayed-copies.ts'
 import {
   type Deliveries,
   maySubscribe,
@@ -127,7 +128,7 @@ export async function eraseCopies(
   erased: readonly EraseResult[],
   search: Search,
   reused?: RowNames,
-): Promise<{ readonly messages: number; readonly remains: readonly Remnant[] }> {
+): Promise<{ readonly messages: number; readonly remains: readonly Remnant[]; readonly warnings: readonly string[] }> {
   const ids = new Set(found.map(({ id }) => id))
   const letters = erased.flatMap((one) => one.letters)
   const tags = new Set(letters.map(({ tag }) => tag))
@@ -141,6 +142,7 @@ export async function eraseCopies(
   }
 
   // Count these first. A copy whose delay ends between the search and a later count would be missed by both.
+  const delayedSince = system.clock.now() - LONGEST_DELAY_MS - COUNT_LAG_MS
   const depths = await Promise.all(
     deadLetterQueues(system).map(({ deadLetterQueueUrl }) => readDepthWithDelayed(system.sqs, deadLetterQueueUrl)),
   )
@@ -175,6 +177,13 @@ export async function eraseCopies(
     },
   )
 
+  const entries = new Map(erased.map(({ event }) => [event.id, event.ledgerEntries]))
+  const current = found.map((event) => ({ ...event, ledgerEntries: entries.get(event.id) ?? event.ledgerEntries }))
+  const suspects = depths.some(({ delayed }) => delayed > 0)
+    ? await findSuspectQueues(system, current, delayedSince)
+    : []
+
+  const warnings: string[] = []
   const allIds = new Set(found.flatMap(idsOf))
   for (const { queueUrl, hidden, unseen, leave } of queues) {
     await leave(letters)
@@ -193,15 +202,20 @@ export async function eraseCopies(
       )
 
     const delayed = depths.find((depth) => depth.queueUrl === queueUrl)?.delayed ?? 0
-    if (delayed > 0)
+    if (delayed === 0) continue
+    if (suspects.includes(queueUrl))
       await remain(
         queueUrl,
         system.clock.now(),
         `its DelaySeconds hides ${pluralize(delayed, 'message')}, so a copy may be there. Run \`forget\` again after that delay`,
       )
+    else
+      warnings.push(
+        `The DelaySeconds of dead-letter queue ${queueName(queueUrl)} hides ${pluralize(delayed, 'message')}. Nothing suggests that the erased data is there. To be sure, run \`forget\` again after that delay.`,
+      )
   }
 
-  return { messages, remains }
+  return { messages, remains, warnings }
 }
 
 async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<number> {

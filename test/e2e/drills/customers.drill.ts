@@ -1,8 +1,10 @@
+import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { showEvent } from '../../../src/ops/index.ts'
+import { createSweeper } from '../../../src/relay/index.ts'
 import { addFaults } from '../../support/faults/faults.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { DAY, MINUTE } from '../../support/setups/system.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
@@ -92,6 +94,42 @@ it("`forget --related` erases only the given customer's events, including follow
   })
   expect(await drill.search(ADDRESS)).toEqual([])
   expect(await drill.search('max@example.org')).toEqual(['outbox', 'ledger of shipping'])
+})
+
+it.each([
+  ['never fire if the operator follows the page', true],
+  ['still fire if the operator erases only the group', false],
+])("a producer's timer and scheduled event %s", async (_, follows) => {
+  const reminded: unknown[] = []
+  const remind = on('order.reminder', 'remind', ({ data }) => void reminded.push(data))
+  const drill = await openDrill({ shop: { handlers: [on('order.placed', 'mail', () => {}), remind] } })
+  const later = { type: 'order.reminder', deliverAt: drill.clock.now() + 90 * DAY }
+  await drill.write({ group: 'customer-9', data: ADDRESS })
+  await drill.write({ ...later, timer: 'win-back/customer-9', data: ADDRESS })
+  await drill.write({ ...later, key: 'review/17', data: ADDRESS })
+  await drill.write({ ...later, data: ADDRESS })
+  await drill.write({ ...later, timer: 'win-back/customer-90', data: 'max@example.org' })
+  await drill.run(5 * MINUTE)
+
+  const next = await drill.read('operate/forget.md')
+  const { words } = await next('forget shop --group')
+  const [, search = '', erase = ''] = /have no group.*?`(search .*?)`.*?`(forget .*?)`/.exec(words) ?? []
+  expect(await readFile('docs/operate/forget.md', 'utf8')).toContain(`Erase each with \`${erase}\``)
+  if (follows) {
+    const events: { id: string; body?: string }[] = JSON.parse((await next('search')).out).events
+    expect(JSON.parse((await drill.type(search)).out).events).toEqual(events)
+    expect(events).toContainEqual(expect.objectContaining({ timer: 'win-back/customer-9' }))
+    expect(events).toContainEqual(expect.objectContaining({ key: 'review/17' }))
+    for (const { id, body } of events)
+      if (body?.includes(ADDRESS)) await drill.type(`${erase.replace('<id>', id)} --yes`)
+  }
+
+  drill.skip(91 * DAY)
+  const { dynamo: client, outboxTable: tableName } = drill.system
+  await createSweeper({ client, tableName, routes: drill.routes(), clock: drill.clock })()
+  await drill.run()
+  expect(reminded.sort()).toEqual(['max@example.org', ...(follows ? [] : [ADDRESS, ADDRESS, ADDRESS])])
+  expect(await drill.search(ADDRESS)).toEqual(follows ? [] : ['outbox'])
 })
 
 it('`show` paginates a chain of 1,000 events in which each event caused the next', async () => {

@@ -1,0 +1,95 @@
+import { describe, expect, it } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
+import { forgetAndTrace } from '../../../../src/ops/forget/forget.ts'
+import { discard, forget, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, refused } from '../../../support/faults/wire.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+const K = { source: 'shop', key: 'k' }
+const GROUP = { source: 'shop', group: 'g' }
+const ALL = { ...WHY, select: { all: true } } as const
+
+type History = (shop: WiredShop) => Promise<unknown>
+
+const handled: History = (shop) => shop.order(['k'], 'g')
+const dead: History = (shop) => {
+  shop.failOnly('pay k')
+  return shop.order(['k'], 'g').finally(shop.fix)
+}
+const redriven: History = (shop) => redrive(shop.system, ALL).then(() => shop.run())
+const replayed: History = (shop) =>
+  replay(shop.system, { ...ANN, ...GROUP, handlers: ['c/pay'] }).then(() => shop.run())
+const paused =
+  (name: string): History =>
+  (shop) =>
+    pause(shop.system, { ...ANN, name })
+const anHourLater: History = (shop) => shop.run(HOUR)
+const retrying: History = async (shop) => shop.deploy({ handler: { maxAttempts: 5 } })
+const unsubscribed: History = async (shop) =>
+  shop.deploy({ each: { c: { handlers: [on('order.paid', 'ship', () => {})], ignore: ['order.placed'] } } })
+const expired: History = async (shop) => {
+  await shop.order(['k'])
+  shop.skip(8 * DAY)
+  shop.outboxRows.delete('K#shop/k', '-')
+}
+
+/** Plays the steps, and then puts an unrelated delayed message into the DLQ of `c`. */
+async function play(steps: readonly History[]): Promise<WiredShop> {
+  const shop = openWiredShop({ consumers: ['c', 'other'], names: ['pay', 'mail'] })
+  shop.fix()
+  for (const step of steps) await step(shop)
+  shop.skip(3 * MINUTE)
+  shop.deadLetters.setAttributes({ DelaySeconds: '900' })
+  shop.deadLetters.accept({ MessageBody: 'unrelated', MessageGroupId: 'x', MessageDeduplicationId: 'x' })
+  return shop
+}
+
+describe('while a DLQ has a delayed message, `forget`', () => {
+  const options = { ...ANN, undelivered: true, scanLedgers: true, onEstimate: () => true }
+
+  it.each<[string, History[]]>([
+    ['is a dead letter', [dead]],
+    ['was redriven, and is queued', [dead, (shop) => redrive(shop.system, ALL)]],
+    ['was redriven and handled', [dead, redriven]],
+    ['was redriven, handled and replayed', [dead, redriven, replayed]],
+    ['was discarded', [dead, (shop) => discard(shop.system, ALL)]],
+    ['is retrying', [retrying, dead]],
+    ['is only queued', [(shop) => shop.write({ key: 'k', group: 'g' }), (shop) => shop.relayPending()]],
+    ['waits for one of two handlers', [(shop) => shop.order(['first']), paused('c/mail'), anHourLater, handled]],
+    ['is the only dead letter of its group', [(shop) => shop.order(['first'], 'g'), dead]],
+  ])('reports that a copy may remain if the event %s', async (_, steps) => {
+    const { system } = await play(steps)
+    for (const call of ['first', 'second']) {
+      const { report, warnings } = await forgetAndTrace(system, GROUP, options)
+      expect(report.remains, call).toContainEqual(expect.objectContaining({ name: 'c-dead.fifo' }))
+      expect(warnings, call).toEqual([])
+    }
+  })
+
+  it.each<[string, History[], typeof K | typeof GROUP]>([
+    ['was handled', [handled], GROUP],
+    ['was handled after a retry', [retrying, dead, anHourLater], GROUP],
+    ['was replayed an hour ago', [handled, replayed, anHourLater], GROUP],
+    ['was redriven and handled an hour ago', [dead, redriven, anHourLater], GROUP],
+    ['is a dead letter of another consumer', [unsubscribed, dead], GROUP],
+    ['was handled, and its outbox row has expired', [expired], K],
+    ['was for another consumer, and its outbox row has expired', [unsubscribed, expired], K],
+    ['is scheduled', [(shop) => shop.write({ key: 'k', deliverAt: shop.clock.now() + DAY })], K],
+  ])('only warns if the event %s', async (_, steps, ref) => {
+    const { system } = await play(steps)
+    for (const call of ['first', 'second']) {
+      const { report, warnings } = await forgetAndTrace(system, ref, options)
+      expect([report.remains, report.unchecked], call).toEqual([undefined, undefined])
+      expect(warnings, call).toEqual([expect.stringContaining('c-dead.fifo hides 1 message')])
+    }
+  })
+
+  it('does not take an unreadable ledger for one without dead letters', async () => {
+    const shop = await play([dead])
+    shop.operator.always(
+      (request) => asks('Query')(request) && Object(request.input).TableName === shop.ledgerTable,
+      refused('AccessDeniedException'),
+    )
+    await expect(forget(shop.system, GROUP, options)).rejects.toMatchObject({ name: 'AccessDeniedException' })
+  })
+})
