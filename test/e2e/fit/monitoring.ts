@@ -28,6 +28,7 @@ export async function createMonitoredProject(folder: string): Promise<void> {
 
 export async function useMonitoredProject(_folder: string, shell: Shell): Promise<void> {
   await shell('node out/sentry.js')
+  await shell('node out/sentry.js --defaults')
   await shell('node out/spans.js')
 
   // These are the flags of `NodejsFunction`.

@@ -7,9 +7,13 @@ import { createConsumer, on, retryLater } from 'dynamodb-outbox/consumer'
 import { createBarrier, runOneBatch } from './one-batch.ts'
 import { reportErrors } from './report-errors.js'
 
-/* Each report must have the user and the requests of its own event. */
+/*
+ * Each report must have only the user and the breadcrumbs of its own event. With `--defaults`, Sentry records `fetch`
+ * calls, against the guide's advice, and a report must show the leak.
+ */
 
-const FAILING = ['2', '5', '7']
+const hasDefaults = process.argv.includes('--defaults')
+const FAILING = ['0', '1', '2', '5', '7']
 
 const provider = createServer((_, response) => response.end()).listen(0, '127.0.0.1')
 await once(provider, 'listening')
@@ -19,6 +23,7 @@ type Report = Parameters<typeof Sentry.captureEvent>[0]
 const reports: Report[] = []
 Sentry.init({
   dsn: `http://key@${host}/1`,
+  ...(!hasDefaults && { integrations: [Sentry.nativeNodeFetchIntegration({ breadcrumbs: false })] }),
   transport: () => ({
     send: async ([, items]) => {
       for (const [{ type }, item] of items) if (type === 'event') reports.push(item as Report)
@@ -29,14 +34,22 @@ Sentry.init({
 })
 
 const allHaveCalled = createBarrier()
+const allHaveCalledAgain = createBarrier()
+let lastCall: Promise<unknown> = Promise.resolve()
 const begun = new Set<string>()
 const charge = on('order.placed', 'charge', async ({ group = '' }) => {
   if (begun.has(group)) return
   begun.add(group)
 
   Sentry.setUser({ id: group })
+  Sentry.addBreadcrumb({ message: `charging customers/${group}` })
   await (await fetch(`http://${host}/customers/${group}`)).text()
   await allHaveCalled()
+
+  // One at a time, so that the handlers reuse the connections that the first ones have opened.
+  lastCall = lastCall.then(async () => (await fetch(`http://${host}/customers/${group}/charges`)).text())
+  await lastCall
+  await allHaveCalledAgain()
   if (FAILING.includes(group)) throw new Error(`declined ${group}`)
   if (group === '3') throw retryLater()
 })
@@ -51,7 +64,10 @@ const seen = reports.map(({ exception, user, breadcrumbs = [] }) => [
   user?.id,
   ...new Set(JSON.stringify(breadcrumbs).match(/customers\/\d/g)),
 ])
-assert.deepEqual(
-  seen.sort(),
-  FAILING.map((id) => [`declined ${id}`, id, `customers/${id}`]),
-)
+const own = FAILING.map((id) => [`declined ${id}`, id, `customers/${id}`])
+if (hasDefaults)
+  assert.ok(
+    seen.some(([, id, ...customers]) => customers.some((one) => one !== `customers/${id}`)),
+    'Sentry no longer mixes up breadcrumbs, so the guide can drop its advice',
+  )
+else assert.deepEqual(seen.sort(), own)
