@@ -15,7 +15,8 @@ const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the pr
 /** Settings for the alarms on dead letters and on messages that wait too long. */
 export type ConsumerAlarmOptions = AlarmOptions & {
   /**
-   * The `OldestMessage` alarm fires if a message has been in the queue this long.
+   * The `OldestMessage` alarm fires if a message has been in the queue this long. A standard queue stops counting a
+   * message after three receives.
    * @default - 20 minutes, about twice as long as the default retries of an event take
    */
   readonly oldestMessage?: Duration

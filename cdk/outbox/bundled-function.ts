@@ -42,7 +42,7 @@ export type FunctionOptions = {
   readonly memorySize?: number
   /** Tracing with AWS X-Ray. @default - no traces */
   readonly tracing?: Tracing
-  /** The lowest level that is logged. @default - INFO */
+  /** The lowest level that is logged, unless Lambda's application log level is set. @default - INFO */
   readonly logLevel?: 'INFO' | 'WARN' | 'ERROR'
   /** How long logs are kept. @default - three months */
   readonly logRetention?: RetentionDays

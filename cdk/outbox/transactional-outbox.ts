@@ -47,7 +47,7 @@ import { createVerifier } from './verifier.ts'
 
 /**
  * Creates the outbox table and two functions. The relay sends the events, and the sweeper sends those that the relay
- * has missed. Throws `INVALID_SETTING` if settings do not fit together. Wrong routes are reported at synthesis.
+ * has missed. Throws `INVALID_SETTING` if settings do not fit together. Invalid routes are reported at synthesis.
  *
  * @example
  * import type { Stack } from 'aws-cdk-lib'
