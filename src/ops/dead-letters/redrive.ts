@@ -93,8 +93,8 @@ export type RedriveOutcome = DeadItem & {
   readonly note?: string
   /**
    * `yes` if this handler has handled later events of the group or will get them first, so that the redriven event may
-   * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, the summary's
-   * `warnings` name the other handlers. `unknown` if this could not be checked, for example because the rows of the
+   * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, other handlers
+   * count only in `warnings`. `unknown` if this could not be checked, for example because the rows of the
    * later events have expired. Set only by a redrive.
    */
   readonly overtaken?: 'yes' | 'unknown'

@@ -91,7 +91,7 @@ export type VerifyResult = Findings &
 const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets the price and can agree.'
 
 /**
- * Checks that every event has reached all handlers that should have run it, and lists the events that have not. If
+ * Checks that the events sent to a consumer's queue have reached its handlers, and lists those that have not. If
  * `onEstimate` approves the cost, it scans the outbox table and looks up each event in the ledgers of the consumers it
  * was sent to. It also finds events that were sent again from the ledger, as in a redrive, and never arrived. It cannot
  * inspect queued messages, so a long backlog looks the same as a loss. With `verify: true` on the outbox, the result
