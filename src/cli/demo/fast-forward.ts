@@ -1,4 +1,5 @@
 import { type Clock, repeatInBackground, systemClock } from '../../base/clock.ts'
+import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { type SkippingClock, skippingClock } from '../../testing/clocks.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
@@ -68,19 +69,45 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
 
 type ChildClock = {
   readonly clock: Clock
-  /** Wraps a consumer, so that `clock` catches up with the parent process before each invocation. */
+  /** Wraps a consumer, so that `clock` is set to the parent's time before each invocation. */
   readonly follow: (consumer: LambdaHandler<SqsEvent>) => LambdaHandler<TimedEvent<SqsEvent>>
+  /**
+   * Wraps a queue, so that `clock` skips the backoff after a failed visibility change. While SQS is down, a consumer
+   * retries that request for 30 seconds, and the parent skips nothing until the invocation ends.
+   */
+  readonly skipBackoff: (queue: ConsumerQueue) => ConsumerQueue
 }
 
 export function createChildClock(): ChildClock {
-  const clock = skippingClock(systemClock)
+  let offsetMs = 0
+  let hasSqsFailed = false
+  const clock = skippingClock({ ...systemClock, now: () => systemClock.now() + offsetMs })
+
+  const setOffset = (ms: number): void => {
+    offsetMs = ms
+    hasSqsFailed = false
+    clock.wake()
+  }
+
   return {
-    clock,
+    clock: {
+      ...clock,
+      // A sleep with a signal runs beside other work, as a timeout does, so it is never skipped.
+      sleep: async (ms, signal) => (hasSqsFailed && !signal ? setOffset(offsetMs + ms) : clock.sleep(ms, signal)),
+    },
     follow:
       (consumer) =>
       ({ event, aheadMs }, context) => {
-        clock.skipTo(systemClock.now() + aheadMs)
+        setOffset(aheadMs)
         return consumer(event, context)
       },
+    skipBackoff: (queue) => ({
+      ...queue,
+      setVisibility: async (queueArn, entries) => {
+        const outcomes = await queue.setVisibility(queueArn, entries)
+        hasSqsFailed = outcomes.includes('failed')
+        return outcomes
+      },
+    }),
   }
 }

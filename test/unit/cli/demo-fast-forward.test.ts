@@ -2,9 +2,13 @@ import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb'
 import { ListQueuesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import { startFastForward } from '../../../src/cli/demo/fast-forward.ts'
+import { createChildClock, startFastForward } from '../../../src/cli/demo/fast-forward.ts'
+import type { Message } from '../../../src/consumer/message.ts'
+import type { VisibilityOutcome } from '../../../src/consumer/queue.ts'
+import { returnToQueue } from '../../../src/consumer/visibility.ts'
 import { skippingClock } from '../../../src/testing/clocks.ts'
 import { createFunction } from '../../../src/testing/lambda/function.ts'
+import type { LambdaContext } from '../../../src/testing/lambda-events.ts'
 
 it.each(['DynamoDB', 'SQS', 'a child process'] as const)(
   'the demo skips no time while it waits for %s',
@@ -39,3 +43,40 @@ it.each(['DynamoDB', 'SQS', 'a child process'] as const)(
     expect(realTimeOf(clock.now())).toBe(Date.now())
   },
 )
+
+const REAL_WAIT = new Error('waited in real time')
+
+/** A child's clock on which real time stands still, and a queue that gives this outcome for each visibility change. */
+function openChild(outcome: VisibilityOutcome) {
+  onTestFinished(() => void vi.restoreAllMocks())
+  vi.spyOn(systemClock, 'now').mockReturnValue(0)
+  vi.spyOn(systemClock, 'random').mockReturnValue(0.5)
+  vi.spyOn(systemClock, 'sleep').mockRejectedValue(REAL_WAIT)
+
+  const { clock, follow, skipBackoff } = createChildClock()
+  const plain = { setVisibility: async () => [outcome], deadLetter: vi.fn() }
+  return { clock, follow, plain, queue: skipBackoff(plain) }
+}
+
+it("a child process skips its backoff while SQS is down, and returns to the parent's time afterwards", async () => {
+  const { clock, follow, plain, queue } = openChild('failed')
+  const kept = [{ message: { receiptHandle: 'handle' } as Message, due: 0 }]
+  await expect(returnToQueue({ clock, queue: plain }, kept, 30_000)).rejects.toBe(REAL_WAIT)
+
+  expect(await returnToQueue({ clock, queue }, kept, 30_000)).toBe(1)
+  expect(clock.now()).toBeGreaterThan(25_000)
+
+  await follow(async () => {})({ event: { Records: [] }, aheadMs: 1000 }, {} as LambdaContext)
+  expect(clock.now()).toBe(1000)
+  await expect(clock.sleep(100)).rejects.toBe(REAL_WAIT)
+})
+
+it.each([
+  ['a timeout while SQS is down', 'failed', new AbortController().signal],
+  ['a wait while SQS works', 'changed', undefined],
+] as const)('a child process does not skip %s', async (_, outcome, signal) => {
+  const { clock, queue } = openChild(outcome)
+  await queue.setVisibility('', [{ receiptHandle: 'handle', seconds: 0 }])
+
+  await expect(clock.sleep(100, signal)).rejects.toBe(REAL_WAIT)
+})
