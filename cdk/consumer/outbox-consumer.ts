@@ -35,6 +35,7 @@ import { CONSUMER_RULES, checkRules } from '../rules.ts'
 import { usesStackOf } from '../stacks.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
+import { refuseTokens } from '../tokens.ts'
 import {
   checkManagedInstances,
   registerConsumer,
@@ -289,6 +290,8 @@ export class OutboxConsumer extends Construct {
     const { alarms = {} } = props
     if (alarms === false) return
 
+    refuseTokens(this, { 'alarms.oldestMessage': alarms.oldestMessage })
+
     // The `NewDeadLetters` alarm fires by mistake if other code calls `TransactGetItems` on the user's own ledger
     // table. We cannot tell whether any code does. So add only an info message, because a warning would fail
     // `cdk synth --strict`.
@@ -315,7 +318,8 @@ export class OutboxConsumer extends Construct {
   grantSend(grantee: IGrantable): Grant {
     const grant = grantSend(this.queue, grantee)
     // The queue's policy can name any principal, but the CDK cannot change that of an imported queue.
-    return Resource.isOwnedResource(this.queue) ? grant : warnIfIneffective(this, 'grantSend', grantee, grant)
+    if (Resource.isOwnedResource(this.queue)) return grant
+    return warnIfIneffective(this, 'grantSend', grantee, grant, this.queue)
   }
 
   /**
@@ -347,7 +351,8 @@ export class OutboxConsumer extends Construct {
    */
   grantVerify(grantee: IGrantable): Grant {
     const use = { actions: ACTIONS.verifyLedger, index: LEDGER_TABLE.index, key: ACTIONS.receiveKey }
-    return warnIfIneffective(this, 'grantVerify', grantee, grantOnTable(this.ledgerTable, grantee, use))
+    const grant = grantOnTable(this.ledgerTable, grantee, use)
+    return warnIfIneffective(this, 'grantVerify', grantee, grant, this.ledgerTable)
   }
 
   /**
@@ -411,6 +416,9 @@ const QUEUE_SETTINGS = ['fifo', 'queueName', 'retentionPeriod', 'visibilityTimeo
 function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
   const { handler, queue, deadLetterQueue, retentionPeriod, visibilityTimeout, ledgerRetention } = props
   checkProps(scope, scope.node.path, props, OPTIONS)
+  refuseTokens(scope, { batchSize: props.batchSize, ledgerRetention, visibilityTimeout })
+  if (retentionPeriod?.unitLabel() !== 'seconds')
+    refuseTokens(scope, { retentionPeriod }, 'To use a CloudFormation parameter, pass it to Duration.seconds().')
 
   const stack = Stack.of(scope)
   const tables = { outbox: props.outbox?.table, ledgerTable: props.ledgerTable }

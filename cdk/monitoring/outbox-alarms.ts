@@ -5,6 +5,7 @@ import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { checkProps } from '../mistyped-props.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import type { Verifier } from '../outbox/verifier.ts'
+import { refuseTokens } from '../tokens.ts'
 import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
@@ -38,6 +39,7 @@ const ITERATOR_AGE_MS = 864_000
 /** Defines the outbox's alarms: for delayed events, for dead letters, and for a sweeper that is not running. */
 export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions) {
   checkProps(watched.outbox, 'alarms', options, OPTIONS)
+  refuseTokens(watched.outbox, { 'alarms.oldestPending': options.oldestPending })
 
   const { outbox, relay, sweeper, scheduleName } = watched
   const oldest = options.oldestPending ?? Duration.minutes(10)

@@ -63,7 +63,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     if (Construct.isConstruct(role) && Resource.isOwnedResource(role) && Resource.isOwnedResource(this.table))
       noteReference(role, this.table)
     const grant = grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
-    return warnIfIneffective(this, 'grantEnqueue', grantee, grant)
+    return warnIfIneffective(this, 'grantEnqueue', grantee, grant, this.table)
   }
 
   /** Lets the grantee read events. */
@@ -74,7 +74,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
       scansIndex: true,
       key: ACTIONS.readKey,
     })
-    return warnIfIneffective(this, 'grantRead', grantee, grant)
+    return warnIfIneffective(this, 'grantRead', grantee, grant, this.table)
   }
 
   /** Lets the grantee use the CLI on the outbox table. */

@@ -8,6 +8,7 @@ import { ifResolved, isCrossEnvironment, type OutboxRoute } from '../destination
 import { checkProps } from '../mistyped-props.ts'
 import type { OutboxAlarmOptions } from '../monitoring/outbox-alarms.ts'
 import { checkRules, OUTBOX_RULES } from '../rules.ts'
+import { refuseTokens } from '../tokens.ts'
 import { FUNCTION_OPTIONS, type FunctionOptions } from './bundled-function.ts'
 
 export type TransactionalOutboxProps = FunctionOptions & {
@@ -173,8 +174,9 @@ export function canUseHints({
 
 /** Throws `INVALID_SETTING` if the props do not fit together, and warns of unknown ones. */
 export function checkOutboxProps(scope: Construct, props: TransactionalOutboxProps): void {
-  const { table, keepRelayed, takeOverRegions = [] } = props
+  const { table, keepRelayed, maxBatchingWindow, reservedConcurrency, takeOverRegions = [] } = props
   checkProps(scope, scope.node.path, props, OPTIONS)
+  refuseTokens(scope, { keepRelayed, maxBatchingWindow, reservedConcurrency })
   checkRules(
     scope,
     {
@@ -187,8 +189,8 @@ export function checkOutboxProps(scope: Construct, props: TransactionalOutboxPro
       verify: props.verify,
       metrics: props.metrics,
       hasAlarms: props.alarms !== false,
-      batchingSeconds: props.maxBatchingWindow?.toSeconds(),
-      reservedConcurrency: props.reservedConcurrency,
+      batchingSeconds: maxBatchingWindow?.toSeconds(),
+      reservedConcurrency,
       region: ifResolved(Stack.of(scope).region),
       takeOverRegions,
       elsewhere: table !== undefined && isCrossEnvironment(table, Stack.of(scope)),

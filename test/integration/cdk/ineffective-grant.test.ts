@@ -1,10 +1,12 @@
-import { Stack } from 'aws-cdk-lib'
+import { Duration, Stack } from 'aws-cdk-lib'
+import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import {
   AccountPrincipal,
   ArnPrincipal,
   Group,
   type IGrantable,
   ManagedPolicy,
+  OrganizationPrincipal,
   Role,
   ServicePrincipal,
   User,
@@ -45,10 +47,10 @@ it.each([
   ['an ARN that a key policy accepts', new ArnPrincipal(ARN), true],
   ['an account', new AccountPrincipal('222222222222'), false],
   ['a service with conditions', new ServicePrincipal('states.amazonaws.com').withConditions({}), false],
-])("each grant to %s warns, unless the queue's policy is enough", (_, principal, hasKey) => {
+])("each grant to %s warns, unless a queue's policy can be enough", (_, principal, hasKey) => {
   expect(warnedGrants(() => principal, { hasKey })).toEqual([
     ...['Outbox grantEnqueue', 'Outbox grantRead', 'Outbox grantOperate'],
-    ...['Mail grantVerify', 'Mail grantOperate', 'Imported grantSend'],
+    ...['Mail grantVerify', 'Mail grantOperate'],
   ])
 })
 
@@ -62,4 +64,65 @@ it.each<[string, (stack: Stack) => IGrantable]>([
   ['a managed policy', (stack) => new ManagedPolicy(stack, 'Policy')],
 ])('no grant to %s warns', (_, create) => {
   expect(warnedGrants(create)).toEqual([])
+})
+
+/** Creates constructs on imported queues and tables. */
+function openImported() {
+  const app = createApp()
+  const stack = new Stack(app, 'Stack', { env })
+  const importQueue = (name: string) => Queue.fromQueueArn(stack, name, `arn:aws:sqs:eu-west-1:111111111111:${name}`)
+  const importTable = (name: string) => TableV2.fromTableName(stack, name, name)
+  const outbox = TransactionalOutbox.fromOutboxAttributes(stack, 'Outbox', { table: importTable('events') })
+  const consumer = new OutboxConsumer(stack, 'Mail', {
+    handler: someFunction(stack, 'Handler', { timeout: Duration.seconds(30) }),
+    queue: importQueue('own.fifo'),
+    deadLetterQueue: importQueue('dead.fifo'),
+    ledgerTable: importTable('ledger'),
+    alarms: false,
+  })
+
+  const grantOnEach = (grantee: IGrantable): void => {
+    for (const method of ['grantEnqueue', 'grantRead'] as const) outbox[method](grantee)
+    for (const method of ['grantSend', 'grantVerify'] as const) consumer[method](grantee)
+  }
+  const messages = (wanted: 'info' | 'warning'): readonly string[] =>
+    app
+      .synth()
+      .getStackByName('Stack')
+      .messages.flatMap(({ level, entry }) => (level === wanted ? String(entry.data) : []))
+      .sort()
+  return { stack, outbox, consumer, grantOnEach, messages }
+}
+
+it.each([
+  ['an account', new AccountPrincipal('222222222222')],
+  ['an ARN', new ArnPrincipal(ARN)],
+  ['an organization', new OrganizationPrincipal('o-1234567890')],
+  ['a service with conditions', new ServicePrincipal('states.amazonaws.com').withConditions({})],
+])('a grant to %s on an imported queue or table passes --strict, and says who writes the policy', (_, principal) => {
+  const { grantOnEach, messages } = openImported()
+  grantOnEach(principal)
+
+  expect(messages('warning')).toEqual([])
+  expect(messages('info').filter((text) => text.startsWith('grant'))).toEqual([
+    expect.stringMatching(/^grantEnqueue .* table's owner/),
+    expect.stringMatching(/^grantRead .* table's owner/),
+    expect.stringMatching(/^grantSend .* queue's owner/),
+    expect.stringMatching(/^grantVerify .* table's owner/),
+  ])
+})
+
+it('a grant to a role on an imported queue or table needs no message', () => {
+  const { stack, grantOnEach, messages } = openImported()
+  grantOnEach(Role.fromRoleArn(stack, 'Role', ARN))
+
+  expect(messages('warning')).toEqual([])
+  expect(messages('info').filter((text) => text.startsWith('grant'))).toEqual([])
+})
+
+it('grantOperate also warns on imported resources, because their policies cannot allow all that the CLI needs', () => {
+  const { outbox, consumer, messages } = openImported()
+  for (const construct of [outbox, consumer]) construct.grantOperate(new ArnPrincipal(ARN))
+
+  expect(messages('warning').map((text) => text.split(' ')[0])).toEqual(['grantOperate', 'grantOperate'])
 })
