@@ -10,6 +10,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 - a topic with `FifoTopic` is a FIFO topic;
 - the name of a nested stack ends in upper-case letters and digits;
 - in an update of a nested stack, an unchanged resource keeps its attributes, such as its ARN;
+- an update of a function lets its running invocations finish. A killed batch could stay invisible for 30 minutes;
 - CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
 """
 
@@ -52,8 +53,11 @@ if __name__ == "__main__":
     )
 
 from ministack import app
-from ministack.services import dynamodb, eventbridge, sns
+from ministack.core import lambda_runtime
+from ministack.services import dynamodb, eventbridge, lambda_svc, sns
 from ministack.services.cloudformation import _stacks, provisioners
+
+LONGEST_INVOCATION_SECONDS = 900
 
 original = {
     "bus": eventbridge._describe_event_bus,
@@ -102,8 +106,29 @@ def update_resource(kind, physical_id, old_props, new_props, stack_name, logical
     return original["update"](kind, physical_id, old_props, new_props, stack_name, logical_id, old_attrs)
 
 
+def retire_workers(name, **scope):
+    """Gives the function's later invocations new processes, and ends each old process when it is idle.
+
+    It also runs after a deletion or an exception. It ignores the version and Region in `scope`, which only costs cold starts.
+    """
+    with lambda_runtime._lock:
+        keys = [key for key in lambda_runtime._workers if key.split(":")[-2] == name]
+        retired = [worker for key in keys for worker in lambda_runtime._workers.pop(key)]
+    for worker in retired:
+        threading.Thread(target=kill_when_idle, args=(worker,), daemon=True).start()
+
+
+def kill_when_idle(worker):
+    # MiniStack never releases a worker whose invocation has raised an exception.
+    end = time.monotonic() + LONGEST_INVOCATION_SECONDS
+    while worker.in_use and time.monotonic() < end:
+        time.sleep(0.1)
+    worker.kill()
+
+
 eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
+lambda_svc.invalidate_worker = retire_workers
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
     update=provisioners._ddb_update, update_with_logical_id=True
 )

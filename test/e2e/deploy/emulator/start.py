@@ -1,13 +1,11 @@
-"""Starts the pinned version of MiniStack with the corrections of examples/emulator.py, and fixes its IAM, TLS and updates:
+"""Starts the pinned version of MiniStack with the corrections of examples/emulator.py, and fixes its IAM and TLS:
 
 - IAM knows no batch actions of SQS and SNS: `SendMessageBatch` needs `sqs:SendMessage`, and `PublishBatch` `sns:Publish`;
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
 - reading a function's reserved concurrency needs `lambda:GetFunctionConcurrency`, not the action that sets it;
 - what `DescribeEventBus` names is a bus, not a rule;
 - `GetParametersByPath` is authorized against its path, not against `*`;
-- with TLS it would open port 443 too: only the port it was given;
-- an update of a function would kill its running invocations. A batch that is killed before the consumer's first request
-  stays invisible for the queue's 30 minutes, which is longer than any test waits.
+- with TLS it would open port 443 too: only the port it was given.
 
 While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
 It writes each pair of principal and action to its log, once, and whether it was allowed. It leaves out the refused
@@ -18,11 +16,9 @@ import json
 import os
 import re
 import runpy
-import threading
-import time
 
 from ministack import app
-from ministack.core import iam_actions, iam_evaluator, lambda_runtime
+from ministack.core import iam_actions, iam_evaluator
 from ministack.services import dynamodb, lambda_svc, sts
 from ministack.services.cloudformation import provisioners
 
@@ -37,7 +33,6 @@ as_it_was = {
 }
 
 STATEMENT = re.compile(r'\s*(SELECT|INSERT|UPDATE|DELETE)\b[^"]*"([^"]+)"(?:\s*\.\s*"([^"]+)")?', re.IGNORECASE)
-LONGEST_INVOCATION_SECONDS = 900
 
 
 seen = set()
@@ -107,32 +102,11 @@ def parse_statement(statement, *more, **named):
     return as_it_was["parse"](statement, *more, **named)
 
 
-def retire_workers(name, **scope):
-    """Gives the function's later invocations new processes, and ends each old process when it is idle.
-
-    It also runs after a deletion or an exception. It ignores the version and Region in `scope`, which only costs cold starts.
-    """
-    with lambda_runtime._lock:
-        keys = [key for key in lambda_runtime._workers if key.split(":")[-2] == name]
-        retired = [worker for key in keys for worker in lambda_runtime._workers.pop(key)]
-    for worker in retired:
-        threading.Thread(target=kill_when_idle, args=(worker,), daemon=True).start()
-
-
-def kill_when_idle(worker):
-    # MiniStack never releases a worker whose invocation has raised an exception.
-    end = time.monotonic() + LONGEST_INVOCATION_SECONDS
-    while worker.in_use and time.monotonic() < end:
-        time.sleep(0.1)
-    worker.kill()
-
-
 iam_evaluator.enforce = enforce
 iam_actions.extract_iam_action = iam_action
 iam_actions.extract_resource_arn = iam_resource
 iam_actions.dynamodb_transaction_checks = iam_checks
 dynamodb._parse_partiql = parse_statement
-lambda_svc.invalidate_worker = retire_workers
 provisioners._RESOURCE_HANDLERS["AWS::Lambda::Function"]["delete"] = delete_function
 app._port_is_bindable = lambda host, port: False
 
