@@ -1,4 +1,4 @@
 import { configureGlobal } from 'fast-check'
 
-/** A mutant rounds or dies by the tests, not by luck; and nobody reads the shortest counterexample of one. */
+/** Fixes the seed, so that a mutant gets the same result in each run. Skips shrinking, because any failure kills it. */
 configureGlobal({ seed: 1, endOnFailure: true })

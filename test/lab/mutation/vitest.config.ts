@@ -6,7 +6,8 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  * `test/unit` or `test/integration`.
  *
  * A run ends at the first test that fails, so fast tests come first. Tests with large volumes or whole processes are
- * left out, because they take too long for each change.
+ * left out, because they take too long for each change. So `src/old-formats` is not mutated: most of its tests are
+ * upgrade tests.
  */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
   event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/producer/event-survives'],
