@@ -1,11 +1,11 @@
-import { stateOf } from '../../ledger/format/state.ts'
+import { lastDue, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { FoundEvent } from '../find/find-event.ts'
+import { NAMED_ROUND } from '../replay/choose-named.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ownLedgerEntries } from '../wiring/expected-deliveries.ts'
 import { progressAmong } from '../wiring/handler-progress.ts'
 import { type Recipient, readRecipients } from '../wiring/recipients.ts'
-import { deliveriesOf, maySubscribe, wentElsewhere } from './deliveries.ts'
 
 /**
  * Returns the URLs of the DLQs in which a delayed message may be a copy of one of these events. SQS does not show such
@@ -17,40 +17,38 @@ export async function findSuspectQueues(
   events: readonly FoundEvent[],
   delayedSince: number,
 ): Promise<readonly string[]> {
-  const recipients = await readRecipients(system)
-  const deliveries = deliveriesOf(recipients, events)
+  // The erasure is done by now, so a failed read must not fail it. Nor does it rule anything out.
+  const recipients = await readRecipients(system).catch(() => undefined)
+  if (recipients === undefined) return system.consumers.map(({ deadLetterQueueUrl }) => deadLetterQueueUrl)
+
   const findProgress = progressAmong(system, recipients)
+  const owed = events
+    .filter(({ row }) => row?.summary.state !== 'waiting')
+    .flatMap((event) => findProgress(beforeErasure(event)).owedBy)
 
   const mayHaveCopy = (consumer: Recipient, event: FoundEvent): boolean => {
     const entries = ownLedgerEntries(consumer, event)
-    if (entries.some((entry) => mayHaveDied(entry, delayedSince))) return true
-    if (entries.length > 0)
-      return findProgress(beforeErasure(event)).owedBy.some(
-        ({ name, ledgerTable }) => ledgerTable === consumer.ledgerTable && consumer.owns(name),
-      )
+    if (entries.length > 0) return entries.some((entry) => mayHaveDied(entry, delayedSince))
 
-    if (!mayBeSent(event) || wentElsewhere(deliveries, consumer, event)) return false
-    return consumer.names.some((name) => maySubscribe(consumer, name, event, event.names?.type))
+    // `owed` can lack a consumer that has never run, because its handlers may be unknown.
+    const addressed = event.row?.sent?.to.flatMap((hash) => recipients.of(hash, event.row?.summary.region)) ?? []
+    return consumer.manifests.length === 0 && addressed.includes(consumer)
   }
+  const isSuspect = (consumer: Recipient): boolean =>
+    consumer.unknown === 'denied' ||
+    owed.some(({ name, ledgerTable }) => ledgerTable === consumer.ledgerTable && consumer.owns(name)) ||
+    events.some((event) => mayHaveCopy(consumer, event))
 
-  return recipients.all
-    .filter((consumer) => events.some((event) => mayHaveCopy(consumer, event)))
-    .map(({ deadLetterQueueUrl }) => deadLetterQueueUrl)
+  return recipients.all.filter(isSuspect).map(({ deadLetterQueueUrl }) => deadLetterQueueUrl)
 }
 
 /**
- * Whether the event is unfinished, or may have been a dead letter lately. A handled row shows that only by its round,
- * which a replay raises too. So it counts only while a copy from before its last run can still be delayed.
+ * Whether the event is unfinished, or may have been a dead letter lately. `forget` erases a row's errors and history,
+ * so only the round shows a redrive. A replay overwrites the round, but `due` stays 0 in a row that has never failed.
  */
 function mayHaveDied({ row }: LedgerEntry, delayedSince: number): boolean {
-  return row === undefined || stateOf(row) !== 'handled' || (row.round > 0 && row.changed >= delayedSince)
-}
-
-/** `forget` stores an event that it has stopped as relayed, but without destinations. */
-function mayBeSent({ row }: FoundEvent): boolean {
-  if (row === undefined || row.sent !== undefined) return true
-  const { state, accepted, forgotten } = row.summary
-  return state === 'pending' || accepted.length > 0 || (state === 'relayed' && forgotten === undefined)
+  if (row === undefined || stateOf(row) !== 'handled') return true
+  return row.changed >= delayedSince && (row.round < NAMED_ROUND ? row.round > 0 : lastDue(row) > 0)
 }
 
 /** No handler has to finish an erased event, so a second `forget` would take it for finished. */

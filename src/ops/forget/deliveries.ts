@@ -7,7 +7,6 @@ import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
-import type { Recipients } from '../wiring/recipients.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 
@@ -48,12 +47,6 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
   }
 
   return { ...wiring, sent }
-}
-
-/** Like {@link readDeliveries}, but uses the rows as they were read before the erasure. */
-export function deliveriesOf(recipients: Recipients, events: readonly FoundEvent[]): Deliveries {
-  const sent = new Map(events.flatMap(({ id, row }) => (row?.sent === undefined ? [] : [[id, row.sent] as const])))
-  return { ...recipients, consumers: recipients.all, sent }
 }
 
 /**
@@ -100,8 +93,8 @@ export function maySubscribe(
   { manifests = [], nextVersion, hasUnknownTypes }: WiredConsumer,
   name: string,
   { row }: Pick<FoundEvent, 'row'>,
-  type: string | undefined = row?.summary.type,
 ): boolean {
+  const type = row?.summary.type
   if (hasUnknownTypes) return true
 
   const versions = [...manifests, ...(nextVersion ? [nextVersion] : [])].filter((one) => hasHandler(one, name))

@@ -1,7 +1,7 @@
 import { destinationHash } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import type { Recipients } from '../wiring/recipients.ts'
-import { deliveriesOf, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
+import { type Deliveries, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
 
 /** An event that was sent to another program's queue, a bus, a topic or a custom destination. */
 export type UnreachableEvent = {
@@ -14,13 +14,15 @@ export type UnreachableEvent = {
 
 /** Finds the events that went to destinations without a known ledger, where `forget` cannot stop or erase them. */
 export function findUnreachable(recipients: Recipients, events: readonly FoundEvent[]): readonly UnreachableEvent[] {
-  const deliveries = deliveriesOf(recipients, events)
+  const sent = new Map(events.flatMap(({ id, row }) => (row?.sent === undefined ? [] : [[id, row.sent] as const])))
+  const deliveries: Deliveries = { ...recipients, consumers: recipients.all, sent }
 
   return events.flatMap((event) => {
     const destinations = foreignDestinations(recipients, event)
     if (destinations.length === 0) return []
 
     const mayReachConsumer = recipients.all.some((consumer) => {
+      // A consumer that has never run may be behind any topic, even if it also has a route of its own.
       const hasRun = consumer.manifests.length > 0
       return !wentElsewhere(deliveries, consumer, event) && !(hasRun && wasNotMeantFor(deliveries, consumer, event))
     })

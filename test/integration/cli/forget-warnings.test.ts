@@ -2,8 +2,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { pause, resume } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
+import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { createFakeTopic } from '../../support/services/fake-topic.ts'
 import { MINUTE } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
@@ -74,24 +76,42 @@ describe.each([
     ['k --undelivered', ['first']],
     ['k', ['first', 'k']],
   ])('says that --undelivered stops a paused consumer behind a topic (%s)', async (line, expected) => {
-    const { forget, system, clock, mailed, write, run, skip } = await openShop()
+    const { forget, system, clock, queue, mailed, write, run, skip } = await openShop()
     const { dynamo: client, sqs, outboxTable: tableName, consumers } = system
-    const [mail, shop] = consumers.map(({ queueUrl }) => createSqsPublisher({ client: sqs, queueUrl }))
-    // Like a topic, this destination does not tell which queue is behind it.
-    const { queueUrl: _url, ...forwarding } = Object(mail)
-    const routes = [{ to: [{ ...forwarding, name: 'topic' }, Object(shop)] }]
+    const topic = createFakeTopic('topic.fifo')
+    const shop = createSqsPublisher({ client: sqs, queueUrl: consumers[1]?.queueUrl ?? '' })
+    const routes = [{ to: [createSnsPublisher({ client: topic.client, topicArn: topic.topicArn }), shop] }]
     await pause(system, { name: 'mail', by: 'ann' })
     await write({ key: 'k' })
     skip(3 * MINUTE)
     await createSweeper({ client, tableName, routes, clock })()
+    for (const { Message = '', MessageGroupId = '', MessageDeduplicationId = '' } of topic.published)
+      queue.accept({ MessageBody: Message, MessageGroupId, MessageDeduplicationId })
     await run()
 
     for (const typed of [line, `${line} --yes`])
-      expect((await forget(typed)).words).toMatch(/sent to topic, .* --undelivered also stops your own consumers/)
+      expect((await forget(typed)).words).toMatch(/sent to topic.fifo, .* --undelivered also stops your own consumers/)
     expect((await forget('first --undelivered')).words).not.toContain('also stops')
 
     await resume(system, { name: 'mail' })
     await run(60 * MINUTE)
     expect(mailed).toEqual(expected)
   })
+})
+
+it('warns about a consumer that has never run, and may be behind a topic as well as its own route', async () => {
+  const { system, clock, queue, write, skip, where } = await startSystemWithCli(engine.client, {
+    mail: { handlers: [on('order.placed', 'send', () => {})] },
+  })
+  const { client, topicArn } = createFakeTopic('topic.fifo')
+  const routes = [
+    { source: 'shop', to: createSnsPublisher({ client, topicArn }) },
+    { source: 'billing', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) },
+  ]
+  await write({ key: 'k' })
+  skip(3 * MINUTE)
+  await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
+
+  const { out } = await runCommand(['forget', 'shop', 'k', '--undelivered', ...where])
+  expect(out.replace(/\s+/g, ' ')).toContain('--undelivered also stops your own consumers')
 })
