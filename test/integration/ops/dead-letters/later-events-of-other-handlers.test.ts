@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
-import { discard, forget, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
+import { discard, forget, pause, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, refused } from '../../../support/faults/wire.ts'
 import { ANN, DAY, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const HOLD = { onDeadLetter: 'hold' } as const
@@ -231,6 +232,8 @@ describe('a redrive of several handlers', () => {
   it('counts an event without a handler as overtaken instead, and not as a later event', async () => {
     const hotel = openHotel()
     await hotel.play('booked', 'unheard-of')
+    await hotel.run(30 * MINUTE)
+    await redrive(hotel.system, { ...ANN, select: { handler: 'c/-' } })
     expect((await hotel.plan()).warnings).toEqual([])
 
     await hotel.write('cancelled')
@@ -299,4 +302,99 @@ describe('a replay', () => {
     )
     expect((await replay(hotel.system, { ...request, from: deployed })).warnings).toBeUndefined()
   })
+})
+
+describe('the warning of another handler', () => {
+  const HELD_REFUND: Spec = ['cancelled', 'refund', HOLD]
+
+  it.each<[string, Spec, string, string[]]>([
+    ['counts a queued refund after a dead one', REFUND, 'cancelled', AFTER_REFUND],
+    ['ignores a queued refund that a later dead letter will park', HELD_REFUND, 'cancelled', []],
+    ['counts a queued mail while refunds are held', HELD_REFUND, 'arrived', [warning('charge', 'mail')]],
+  ])('%s', async (_, refund, queued, warnings) => {
+    const hotel = openHotel([CHARGE, refund, ['arrived', 'mail']])
+    hotel.errors.set('refund 2', permanentError('no'))
+    await hotel.play('booked', 'cancelled')
+    await hotel.write(queued)
+    expect((await hotel.plan()).warnings).toEqual(warnings)
+  })
+
+  it('counts a refund that has run, although its replay has failed', async () => {
+    const hotel = openHotel()
+    await hotel.play('booked', 'cancelled')
+    hotel.errors.set('refund 2', permanentError('no'))
+    await replay(hotel.system, { ...ANN, events: [{ source: 'shop', key: '2' }], handlers: ['c/refund'] })
+    await hotel.run()
+    expect((await hotel.plan()).warnings).toEqual(AFTER_REFUND)
+  })
+
+  it('counts a paused refund whose event another handler has finished', async () => {
+    const hotel = openHotel([CHARGE, ['cancelled', 'mail'], REFUND])
+    await pause(hotel.system, { ...ANN, name: 'c/refund' })
+    await hotel.play('booked', 'cancelled')
+    expect(hotel.done).toEqual(['mail 2'])
+    expect((await hotel.plan()).warnings).toEqual([warning('charge', 'mail'), ...AFTER_REFUND])
+  })
+
+  it('counts a refund that has run if the lists of handlers are gone', async () => {
+    const hotel = openHotel()
+    await hotel.play('booked', 'cancelled')
+    hotel.operator.always(asks('Query', 'manifests'), async () => ({ Items: [] }))
+    expect((await hotel.plan()).warnings).toEqual(AFTER_REFUND)
+  })
+
+  it('does not take the old name of the handler for another handler', async () => {
+    const hotel = openHotel()
+    await hotel.play('booked', 'booked')
+    hotel.skip(MINUTE)
+    hotel.deploy({ handlers: hotel.handlersOf([['booked', 'pay'], REFUND]) })
+    await hotel.write('booked', 'other')
+    await hotel.run()
+    expect(await hotel.plan({ as: 'c/pay' })).toEqual({ warnings: [], overtaken: ['yes'] })
+  })
+
+  it('ignores a declined refund in a replay', async () => {
+    const hotel = openHotel([CHARGE, ['cancelled', 'refund', { when: () => false }]])
+    hotel.errors.clear()
+    await hotel.play('booked', 'cancelled')
+    const request = { ...ANN, events: [{ source: 'shop', key: '1' }], handlers: ['c/charge'], dryRun: true }
+    expect((await replay(hotel.system, request)).warnings).toBeUndefined()
+  })
+
+  it('counts a parked refund whose dead letter lies between two charges', async () => {
+    const hotel = openHotel([CHARGE, HELD_REFUND])
+    for (const run of ['refund 2', 'charge 3']) hotel.errors.set(run, permanentError('no'))
+    await hotel.play('booked', 'cancelled', 'booked', 'cancelled')
+    hotel.errors.clear()
+    expect((await hotel.plan({ select: { group: 'g' }, dryRun: false })).warnings).toEqual(AFTER_REFUND)
+    await hotel.run()
+    expect(hotel.done).toEqual(['charge 1', 'refund 2', 'refund 4', 'charge 3'])
+  })
+
+  it('does not stop a redrive whose role cannot read the group', async () => {
+    const hotel = openHotel()
+    await hotel.play('booked', 'cancelled')
+    hotel.operator.always(
+      asks('Query', hotel.system.outboxTable, '"ScanIndexForward":false'),
+      refused('AccessDeniedException'),
+    )
+    expect(await hotel.plan()).toEqual({ warnings: [], overtaken: ['unknown'] })
+  })
+})
+
+it('a neighbor that has moved to a namesake is no former name', async () => {
+  const hotel = openHotel([CHARGE, REFUND], ['c', 'd'])
+  const { ledgerTable, system } = hotel
+  hotel.errors.clear()
+  await hotel.play('cancelled')
+  const consumers = system.consumers.map((one) => {
+    const handler = one.name === 'c' ? 'c/charge' : 'c/refund'
+    return { ...one, ledgerTable, handlers: [handler], takes: { [handler]: ['cancelled'] } }
+  })
+  const request = { ...ANN, source: 'shop', group: 'g', handlers: ['c/charge'], missing: true, dryRun: true }
+  const warningsWith = async (count: number) =>
+    String((await replay({ ...system, consumers: consumers.slice(0, count) }, request)).warnings)
+
+  expect(await warningsWith(1)).toContain('may be the new name of c/refund')
+  expect(await warningsWith(2)).not.toContain('may be the new name')
 })
