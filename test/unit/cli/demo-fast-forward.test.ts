@@ -80,3 +80,11 @@ it.each([
 
   await expect(clock.sleep(100, signal)).rejects.toBe(REAL_WAIT)
 })
+
+it("a child process ends a wait that the parent's time has passed", async () => {
+  const { clock, follow } = createChildClock()
+  const waiting = clock.sleep(3_600_000)
+
+  await follow(async () => {})({ event: { Records: [] }, aheadMs: 7_200_000 }, {} as LambdaContext)
+  await expect(waiting).resolves.toBeUndefined()
+})
