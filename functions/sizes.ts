@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 899_238,
-  sweeper: 894_001,
-  'all-destinations': 1_010_648,
-  verifier: 994_132,
-  relayAboveClients: 63_730,
-  consumerAboveClients: 218_431,
+  relay: 901_019,
+  sweeper: 895_740,
+  'all-destinations': 1_012_538,
+  verifier: 996_784,
+  relayAboveClients: 64_315,
+  consumerAboveClients: 219_547,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

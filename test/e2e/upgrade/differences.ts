@@ -16,6 +16,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '5e2dbe5b': [],
   '703e9abe': [],
   e3b06db5: [],
+  ac1fe2be: [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
