@@ -101,7 +101,7 @@ export function createOtherHandlerWarnings(): OtherHandlerWarnings {
       Array.from(groupsByPair, ([pair, groups]) => {
         const named = [...groups].sort().slice(0, maxGroups).join(', ')
         const more = groups.size > maxGroups ? ` and ${groups.size - maxGroups} more (--json lists all)` : ''
-        return `${pair} has handled a later event of ${named}${more}. Check with \`show\` whether that event cancels the earlier one. See "Later events" in the runbook.`
+        return `${pair} has handled a later event of ${named}${more}. See "Later events" in the runbook.`
       }).sort(),
   }
 }

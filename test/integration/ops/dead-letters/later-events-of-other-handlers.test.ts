@@ -6,7 +6,7 @@ import { ANN, DAY, MINUTE, openWiredShop, WHY } from '../../../support/setups/wi
 
 const HOLD = { onDeadLetter: 'hold' } as const
 const warning = (late: string, ahead: string, groups = 'group g of shop') =>
-  `c/${late} can run after c/${ahead} has handled a later event of ${groups}. Check with \`show\` whether that event cancels the earlier one. See "Later events" in the runbook.`
+  `c/${late} can run after c/${ahead} has handled a later event of ${groups}. See "Later events" in the runbook.`
 const AFTER_REFUND = [warning('charge', 'refund')]
 
 type Spec = readonly [types: string | string[], name: string, options?: Parameters<typeof on>[3]]
