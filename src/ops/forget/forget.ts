@@ -101,11 +101,12 @@ const CONCURRENCY = 8
 
 /**
  * Deletes the data of one event or a whole group, for a privacy request. It covers the outbox, the ledgers with their
- * stored dead letters and cursors, and the dead-letter queues. The deletion is complete if the report has neither
- * `remains` nor `unchecked`.
+ * stored dead letters and cursors, and the dead-letter queues. The selected events are completely deleted if the report
+ * has neither `remains` nor `unchecked`. A group does not include the timers and scheduled events that a producer
+ * wrote, so forget those one by one.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
- * a dead letter. Timers and scheduled events have no group, so forget those that a producer wrote one by one.
+ * a dead letter.
  *
  * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
  * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),
