@@ -203,7 +203,26 @@ const unsupported = (what: string) => new OutboxError('INVALID_TRANSACTION', `Dy
 export function unmarshalNative(item: AttributeItem, options: UnmarshallOptions = {}) {
   const { wrapNumbers } = options
   if (typeof wrapNumbers === 'function') return plainItem(item, wrapNumbers)
-  return plainItem(item, wrapNumbers === true ? (text) => ({ value: text, toString: () => text }) : exactNumber)
+  return plainItem(item, wrapNumbers === true ? (text) => new WrappedNumber(text) : exactNumber)
+}
+
+/** Stands in for the SDK's `NumberValue`. Unlike a plain object, it is written back as a number, and not as a map. */
+class WrappedNumber {
+  /** A document client recognizes only its own `NumberValue`, but stores any class of this name by its `toString`. */
+  static readonly name: string = 'Number'
+  value: string
+
+  constructor(value: string) {
+    this.value = value
+  }
+
+  toString(): string {
+    return String(this.value)
+  }
+
+  toAttributeValue(): AttributeValue {
+    return { N: this.toString() }
+  }
 }
 
 function exactNumber(text: string): number | bigint {
