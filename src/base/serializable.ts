@@ -1,4 +1,4 @@
-import { CREDENTIAL, redactUrls } from './credentials.ts'
+import { isCredential, redactUrls } from './credentials.ts'
 import { propertyOf } from './errors.ts'
 import { isObject } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
@@ -79,7 +79,7 @@ export function serializableFields(fields: object, describe: Describe = describe
     room -= kept.length
 
     ancestors.push(value)
-    const members = kept.map((name) => [name, CREDENTIAL.test(name) ? '[hidden]' : copyMember(value, name)])
+    const members = kept.map((name) => [name, isCredential(name) ? '[hidden]' : copyMember(value, name)])
     ancestors.pop()
     if (kept.length < names.length) members.push(['…', '[cut]'])
     return Array.isArray(value) ? members.map(([, member]) => member) : Object.fromEntries(members)

@@ -37,6 +37,15 @@ it.each([
   expect(line).not.toContain('SECRET')
 })
 
+it.each(['privateKey', 'passphrase', 'accessKey', 'jwt', 'pwd'])('the logger hides %s in a circular field', (name) => {
+  const options = { [name]: 'SECRET', sortKey: 'o-1', passed: 2 }
+  const client = Object.assign(options, { self: options })
+  for (const logger of [undefined, OWN]) {
+    expect(JSON.parse(logged({ client }, logger)).client).toEqual({ ...client, [name]: '[hidden]', self: '[circular]' })
+    vi.restoreAllMocks()
+  }
+})
+
 it('the logger prints [unreadable] for a field whose getter or toJSON throws', () => {
   const fail = () => BigInt(0.5)
   const order = Object.defineProperty({ id: 1, odd: { toJSON: fail } }, 'total', { get: fail, enumerable: true })
