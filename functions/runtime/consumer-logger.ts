@@ -1,6 +1,6 @@
 import { Logger, type LogItem } from '@aws-lambda-powertools/logger'
 import type { LogItemExtraInput, LogItemMessage } from '@aws-lambda-powertools/logger/types'
-import { isCredential, redactUrls } from '../../src/base/credentials.ts'
+import { hideUnescapedLogin, isCredential, redactUrls } from '../../src/base/credentials.ts'
 import { isOutboxError } from '../../src/base/errors.ts'
 import { isObject } from '../../src/base/members.ts'
 import { createReplacer, serializableFields } from '../../src/base/serializable.ts'
@@ -107,10 +107,14 @@ function harmlessProperties(owner: object): Record<string, unknown> {
   return Object.fromEntries(kept.map(([name, value]) => [name, hideIfText(value)]))
 }
 
-/** Returns `$metadata` of an AWS SDK error, and `details` of an `OutboxError` without the user's `item`. */
+/**
+ * Returns `$metadata` of an AWS SDK error, `details` of an `OutboxError` without the user's `item`, and the URL in
+ * Node's "Invalid URL" without its password. That error is the cause of "Failed to parse URL from".
+ */
 function knownDetails(error: object): object {
-  const { $metadata, details } = Object(error)
+  const { $metadata, details, code, input } = Object(error)
   return {
+    ...(code === 'ERR_INVALID_URL' && typeof input === 'string' && { input: redactUrls(hideUnescapedLogin(input)) }),
     ...(isObject($metadata) && { $metadata: harmlessProperties($metadata) }),
     ...(isOutboxError(error) && { details: harmlessProperties({ ...details, item: undefined }) }),
   }

@@ -194,3 +194,18 @@ it.each<[string, unknown, number]>([
   for (const one of stored) expect(JSON.stringify(one)).toContain(hidden)
   expect(JSON.stringify([stored, kit.lines])).not.toContain('SECRET')
 })
+
+it.each(['#', '/', '?', '%23'])('a password with %s that fetch rejects is neither stored nor logged', async (sign) => {
+  const error = await fetch(`https://me:SECRET${sign}SECRET@127.0.0.1:9/v1`).catch((thrown) => thrown)
+  expect(error.message).toContain('SECRET')
+  const handlers = [on('order.placed', 'ship', () => Promise.reject(error))]
+  const kit = createConsumerKit({ handlers, consumer: { logErrorMessages: true } })
+  await kit.send({ n: 1 })
+  await kit.drain()
+  const lines = [kit.lines, await logged({ error }), await logged(error), loggedByDefault({ error })]
+  expect(kit.deadLetters()).toHaveLength(1)
+  for (const one of [kit.row({ n: 1 }, 'ship'), ...kit.deadLetters(), ...lines]) {
+    expect(JSON.stringify(one)).toContain('https://[hidden]@127.0.0.1:9/v1')
+    expect(JSON.stringify(one)).not.toContain('SECRET')
+  }
+})

@@ -20,6 +20,46 @@ it.each([
     expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
 })
 
+const UNPARSED = 'Failed to parse URL from '
+
+it.each([
+  'https://LOGIN@pay.example/v1',
+  'https://LOGIN@pay.example:8443/users/ada@example.com?cc=bo@example.com',
+  'https://LOGIN@payments',
+  'https://LOGIN@[::1]:8443/v1',
+  '//LOGIN@pay.example',
+  'https://LOGIN@pay.example/v1: tell ada@example.com',
+])('hides an unescaped password that fetch could not parse, and keeps the rest of %s', (url) => {
+  const hidden = UNPARSED + url.replace('LOGIN', '[hidden]')
+  for (const login of [
+    'me:a#b',
+    'me:a/b',
+    'me:a?b',
+    ':#',
+    'me:a?key=b',
+    'me:a#b@c/d',
+    'me@example.com:a/b:"c',
+    '[hidden]',
+  ])
+    expect(redactUrls(UNPARSED + url.replace('LOGIN', login))).toBe(hidden)
+})
+
+it('hides both an unescaped password and a credential in the query', () => {
+  expect(redactUrls(`${UNPARSED}https://me:a#b@pay.example?token=c@d`)).toBe(
+    `${UNPARSED}https://[hidden]@pay.example?token=[hidden]`,
+  )
+})
+
+it.each([
+  `${UNPARSED}/users/ada@example.com`,
+  `${UNPARSED}undefined/users/a:b@example.com`,
+  `${UNPARSED}https://pay%.example/users/a:b@example.com`,
+  `${UNPARSED}http://localhost:undefined/v1, says ada@example.com`,
+  'GET https://pay.example:8443/users/ada@example.com failed',
+])('finds no password in %s', (text) => {
+  expect(redactUrls(text)).toBe(text)
+})
+
 it('hides a password before a stored reason is truncated', () => {
   expect(failureReason(`https://me:${'x'.repeat(600)}@pay.example is down`)).toBe(
     'https://[hidden]@pay.example is down',
@@ -31,5 +71,12 @@ it.each(['a', '?', '.', '?a', '?a=', '&a=b', ';a', '://', '://a:', 'pass_'])('ge
   for (const start of ['://', '?']) {
     const text = `${start}${part.repeat(1e6 / part.length)}=b`
     expect(redactUrls(text) === text).toBe(true)
+  }
+})
+
+it.each(['a', '/', ':', '@a', '@a.', '@a.a!'])('gets through an invalid URL with 1 MB of %s', (part) => {
+  for (const start of ['', '//', '//me:#']) {
+    const text = redactUrls(`${UNPARSED}${start}${part.repeat(1e6 / part.length)}!`)
+    expect(text.startsWith(UNPARSED) && text.endsWith('!')).toBe(true)
   }
 })
