@@ -51,12 +51,14 @@ export function createWaitCheck(
         const isInQueue = queueUrl !== undefined && queueUrl === (receiver?.queueUrl ?? queueUrl)
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
-      const found = (await lists.get(key))?.get(hash)?.find(blocks)
+      const waiting = (await lists.get(key))?.get(hash)?.filter(blocks) ?? []
 
       // An event that waits for a rate limit, or between the pages of a paginated handler, continues by itself. It
-      // cannot cause a deadlock.
-      const [row] = found === undefined ? [] : await readRows(ledger, [found])
-      if (found !== undefined && !(row && plannedWait(row))) return { id: found.id, handler: found.name }
+      // cannot cause a deadlock, but its wait in another handler can.
+      for (const entry of waiting) {
+        const [row] = await readRows(ledger, [entry])
+        if (!(row && plannedWait(row))) return { id: entry.id, handler: entry.name }
+      }
     }
 
     return undefined

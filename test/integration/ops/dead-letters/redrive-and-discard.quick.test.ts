@@ -1,6 +1,6 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { retryLater } from '../../../../src/consumer/index.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { toClosed } from '../../../../src/ledger/claim/transitions.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
@@ -475,6 +475,31 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
       await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
       expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
     }
+  })
+
+  it.for([
+    ['a-mail', true],
+    ['z-mail', true],
+    ['a-mail', false],
+  ] as const)('looks past %s, which waits for its rate limit (`ship` waits too: %s)', async ([limited, waits]) => {
+    const rateLimit = { name: 'provider', runs: 1, perSeconds: 60 }
+    const shop = openWiredShop({
+      handlers: [
+        on('order.placed', 'place', ({ key }) => (key === '1' ? Promise.reject(new Error('no')) : undefined), {
+          maxAttempts: 1,
+        }),
+        on('order.placed', limited, () => {}, { rateLimit }),
+        on('order.placed', 'ship', ({ key }) => (waits && key === '2' ? Promise.reject(retryLater()) : undefined)),
+      ],
+    })
+    const [placed, shipped] = await shop.order([1, 2], 'g')
+    expect(stateOf(await rowOf(shop, shipped, `c/${limited}`))).toBe('waiting')
+
+    const outcomes: RedriveOutcome[] = []
+    await redrive(shop.system, { ...named(placed), dryRun: true, onOutcome: (one) => outcomes.push(one) })
+    expect(outcomes.map(({ queuedBehind }) => queuedBehind)).toEqual([
+      waits ? { id: shipped, handler: 'c/ship' } : undefined,
+    ])
   })
 
   it('delivers the redriven event first once the postponed event is discarded and replayed', async () => {
