@@ -213,8 +213,8 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
 
   if (handle !== undefined) {
     const { handlers, consumer, missing, withEvents } = options
-    if (typeof handle === 'function' && [handlers, consumer, missing, withEvents].every((other) => other === undefined))
-      return
+    const isAlone = handlers === undefined && consumer === undefined && !missing && !withEvents
+    if (typeof handle === 'function' && isAlone) return
     throw invalidSetting(
       'handle',
       'must be a function, and cannot be combined with handlers, consumer, missing or withEvents',

@@ -137,6 +137,15 @@ describe('a replay', () => {
     await expect(start({ handle })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 
+  it.each(['missing', 'withEvents'])('accepts `handle` with `%s` only if that is off', async (option) => {
+    await put(step('g', 1, { body: bodyFor({ source, group: 'g', sequence: 1 }, { data: 1 }) }))
+    const seen: unknown[] = []
+    const options = { handlers: undefined, handle: ({ data }: Event) => seen.push(data) }
+    await expect(start({ ...options, [option]: true } as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(await start({ ...options, [option]: false } as never)).toMatchObject({ whole: true, replayed: 1 })
+    expect(seen).toEqual([1])
+  })
+
   it('does not exceed the `perSecond` rate', async () => {
     await put(...numbers(20).map((n) => keyed(`k${n}`)))
     const began = systemClock.now()
