@@ -56,6 +56,15 @@ export function groupText({ source = '', group }: { readonly source?: string; re
   return group === undefined ? 'a group' : `group ${shellQuote(group)} of ${shellQuote(source)}`
 }
 
+/** How many groups a warning names in the CLI's text output. */
+export const GROUPS_IN_WARNING = 20
+
+/** Sorts and joins results of {@link groupText}. It names the first `most`, and counts the others. */
+export function listGroups(groups: readonly string[], most = Number.POSITIVE_INFINITY): string {
+  const more = groups.length > most ? ` and ${groups.length - most} more (--json lists all)` : ''
+  return groups.toSorted().slice(0, most).join(', ') + more
+}
+
 /** Whether a scan is too cheap to mention. */
 export function isTinyScan({ readUnits }: { readonly readUnits: number }): boolean {
   return readUnits <= 2000

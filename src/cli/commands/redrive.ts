@@ -5,7 +5,7 @@ import { fullCommand } from '../../ops/command-line.ts'
 import { NEW_IDEMPOTENCY_KEY } from '../../ops/dead-letters/check-new-name.ts'
 import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'
 import { resolveCausesToRedrive, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
-import { shellQuote } from '../../ops/format.ts'
+import { GROUPS_IN_WARNING, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
@@ -50,8 +50,6 @@ type Options = Filter &
   }
 
 type Context = FoundSystem & { readonly options: Options; readonly args: readonly string[]; readonly io: Io }
-
-const NAMED_GROUPS = 20
 
 const REDRIVE = {
   name: 'redrive',
@@ -197,7 +195,7 @@ async function act(
 
   const internals = {
     ...(yes && { onUncertain: warnOfRepeats(io) }),
-    ...(!options.json && { maxGroups: NAMED_GROUPS }),
+    ...(!options.json && { maxGroups: GROUPS_IN_WARNING }),
   }
 
   const summary = await withResumption(

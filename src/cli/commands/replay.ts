@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
+import { GROUPS_IN_WARNING } from '../../ops/format.ts'
 import { observeReplay, type ReplayOptions } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/selection/replay-options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
@@ -113,7 +114,8 @@ export function replayCommand(io: Io): Command {
       if (yes) printTarget(io, target)
 
       const notices = watchReplay(io, checkSystem('replay', system), request, scan)
-      const summary = await observeReplay(system, request, notices.observer)
+      const observer = { ...notices.observer, ...(!options.json && { maxGroups: GROUPS_IN_WARNING }) }
+      const summary = await observeReplay(system, request, observer)
         .finally(progress.end)
         .catch((error: unknown) => {
           if (times !== '') io.err(`If you run it again, do so${times}. A relative time would send events twice.\n`)

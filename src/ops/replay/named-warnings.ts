@@ -1,7 +1,7 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { sha256 } from '../../event/event.ts'
 import { keyText, type RowKey, rowNames } from '../../table/row.ts'
-import { formatTime, groupText, shellQuote } from '../format.ts'
+import { formatTime, groupText, listGroups, shellQuote } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { createOtherHandlerWarnings, type OtherRun } from '../stored-messages/other-handlers.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
@@ -35,6 +35,7 @@ export async function namedWarnings(
   consumer: WiredConsumer,
   options: ReplayOptions,
   { planned, others }: { readonly planned: readonly PlannedDelivery[]; readonly others: readonly ListedReplay[] },
+  maxGroups?: number,
 ): Promise<readonly string[]> {
   const { missing, again } = options
   const since = system.clock.now() - QUEUED_MS
@@ -59,7 +60,7 @@ export async function namedWarnings(
       replayed.length > 0 &&
         `An earlier replay has already run ${exampleEventsText(replayed)} in ${handler}. With --again, the handler runs once more.`,
       ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),
-      ...(await orderWarnings(system, consumer, events, (run) => inPlace.has(`${run.handler} ${run.id}`))),
+      ...(await orderWarnings(system, consumer, events, (run) => inPlace.has(`${run.handler} ${run.id}`), maxGroups)),
     )
   }
 
@@ -75,6 +76,7 @@ async function orderWarnings(
   consumer: WiredConsumer,
   events: readonly PlannedDelivery[],
   runsInPlace: (run: Pick<OtherRun, 'handler' | 'id'>) => boolean,
+  maxGroups: number | undefined,
 ): Promise<readonly string[]> {
   const handler = events[0]?.name ?? ''
   const itemOf = ({ id, type, key }: PlannedDelivery): DeadItem => {
@@ -101,9 +103,9 @@ async function orderWarnings(
     .filter((kind) => late[kind].length > 0)
     .map(
       (kind) =>
-        `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${late[kind].sort().join(', ')}. They do not run again after the events of this list, so the handler can end with an old state. If it keeps only the latest state, replay the whole group instead, with --source and --group.`,
+        `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${listGroups(late[kind], maxGroups)}. They do not run again after the events of this list, so the handler can end with an old state. If it keeps only the latest state, replay the whole group instead, with --source and --group.`,
     )
-    .concat(otherHandlers.read())
+    .concat(otherHandlers.read(maxGroups))
 }
 
 /** A record without a command does not tell its handlers. That of `replay --missing` has a space in its name. */

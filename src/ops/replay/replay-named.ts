@@ -66,12 +66,13 @@ export async function replayNamed(
   const plan = await sendAll(system, planning, { ...target, choose, walk })
 
   const others = records.filter((one) => one.name !== name)
+  const maxGroups = target.observer?.maxGroups
   const doubts = repair?.doubts()
   const warnings = [
     ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
     ...(plan.warnings ?? []),
     ...(doubts?.warnings ?? []),
-    ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),
+    ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }, maxGroups) : []),
   ]
 
   const finish = (summary: ReplaySummary): ReplaySummary => ({

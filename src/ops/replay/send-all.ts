@@ -32,6 +32,8 @@ export type ReplayObserver = {
   readonly onChosen: (handlers: HandlerChoice['subscribers']) => void
   /** Called after a pass that has read a source from start to end. */
   readonly onGaps: (gaps: FilterGaps) => void
+  /** How many groups each warning about order names. Default: all. */
+  readonly maxGroups?: number
 }
 
 export type SendContext = {

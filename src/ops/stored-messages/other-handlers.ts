@@ -1,7 +1,7 @@
 import { isDeclined, isDone, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import type { LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { groupText } from '../format.ts'
+import { groupText, listGroups } from '../format.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
@@ -97,11 +97,10 @@ export function createOtherHandlerWarnings(): OtherHandlerWarnings {
         groupsByPair.set(pair, (groupsByPair.get(pair) ?? new Set<string>()).add(groupText(item)))
       }
     },
-    read: (maxGroups = Number.POSITIVE_INFINITY) =>
+    read: (maxGroups) =>
       Array.from(groupsByPair, ([pair, groups]) => {
-        const named = [...groups].sort().slice(0, maxGroups).join(', ')
-        const more = groups.size > maxGroups ? ` and ${groups.size - maxGroups} more (--json lists all)` : ''
-        return `${pair} has handled a later event of ${named}${more}. See "Later events" in the runbook.`
+        const named = listGroups([...groups], maxGroups)
+        return `${pair} has handled a later event of ${named}. See "Later events" in the runbook.`
       }).sort(),
   }
 }

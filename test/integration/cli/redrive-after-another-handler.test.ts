@@ -4,6 +4,7 @@ import { on, permanentError } from '../../../src/consumer/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const dynamo = await startDynamo()
 afterAll(dynamo.stop)
@@ -42,6 +43,40 @@ it('`redrive` names 20 groups in which another handler is ahead, and all of them
     expect(text).toMatch(/^(, group guest-\d+ of shop){19} and 3 more \(--json lists all\)/)
   }
 })
+
+it.each(['cancelled', 'booked'])(
+  'a named `replay` names 20 groups with a later `%s`, and all in JSON',
+  async (later) => {
+    const handlers = [on('booked', 'charge', () => {}), on('cancelled', 'refund', () => {})]
+    const world = await startSystemWithCli(dynamo.client, { hotel: { handlers } })
+    const keys = upTo(23)
+    for (const key of keys) {
+      await world.write({ type: 'booked', key: `${key}`, group: `guest-${key}` })
+      await world.write({ type: later, group: `guest-${key}` })
+    }
+    await world.run()
+    const type = async (count: number, ...flags: string[]) => {
+      const names = keys.slice(0, count).map(String)
+      const { out, err } = await runCommand([
+        'replay',
+        'shop',
+        ...names,
+        '--handler=hotel/charge',
+        ...flags,
+        ...world.where,
+      ])
+      const text = (out + err).replace(/\s+/g, ' ')
+      const lists = text.matchAll(/(?:later events in|later event of) ((?:group \S+ of shop(?:, )?)+)([^.]*)/g)
+      return Array.from(lists, ([, groups = '', more]) => `${groups.split(', ').length}${more}`)
+    }
+
+    const cut = '20 and 3 more (--json lists all)'
+    expect(await type(20)).toEqual(['20'])
+    expect(await type(23, '--json')).toEqual(['23'])
+    expect(await type(23)).toEqual([cut])
+    expect(await type(23, '--yes')).toEqual([cut])
+  },
+)
 
 it("the console's dry run of a redrive has that warning too", async () => {
   const { system } = await openHotel(1)
