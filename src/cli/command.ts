@@ -32,7 +32,8 @@ export function createCommand<Options extends object>(
 
     const work = async (): Promise<ExitCode> => {
       const { systemFlags = '', ...report } = await run(options, args)
-      printReport(io, report, { ...options, systemFlags })
+      const hasSeparator = args.some((arg) => /^-./.test(arg))
+      printReport(io, report, { ...options, systemFlags, hasSeparator })
       return report.ok ? EXIT.ok : EXIT.incomplete
     }
     io.finish(await guarded(io, () => beginCommand(io, options.profile).run(work)))

@@ -1,4 +1,4 @@
-import { fullCommand } from '../ops/command-line.ts'
+import { BEFORE_SEPARATOR, fullCommand } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
 import { unicodeEscape } from '../ops/printable.ts'
 import { mergeAlike, type WithSkippedChecks } from '../ops/unchecked.ts'
@@ -20,14 +20,19 @@ export type Report = {
 }
 
 /** Rendering settings. `systemFlags` is appended to every suggested command, so that it targets the same outbox. */
-export type Layout = { readonly width: number; readonly systemFlags: string }
+export type Layout = {
+  readonly width: number
+  readonly systemFlags: string
+  /** Whether the command was typed with `--`, because a name begins with a dash. */
+  readonly hasSeparator?: boolean
+}
 
 /** A piece of text output. Strings are word-wrapped as paragraphs, and falsy values are skipped. */
 export type Block = string | false | 0 | undefined | readonly Block[] | ((layout: Layout) => string)
 
 /** Prints a command's result. With `--json`, stdout gets only the JSON document, and hints go to stderr. */
-export function printReport(io: Io, report: Report, { json = false, systemFlags = '' }): void {
-  const layout = { width: io.columns, systemFlags }
+export function printReport(io: Io, report: Report, { json = false, systemFlags = '', hasSeparator = false }): void {
+  const layout = { width: io.columns, systemFlags, hasSeparator }
   const out = json ? jsonLine(report.json) : render([report.text, report.hints], layout)
   const err = render([json && report.hints, report.remarks], layout)
   if (out !== '') io.out(out)
@@ -75,6 +80,11 @@ export function verbatim(line: string): Block {
 /** Prints a command for the user to copy. It includes the flags that select the system, and is never wrapped. */
 export function commandBlock(command: string, before = '  '): Block {
   return ({ systemFlags }) => `${before}${fullCommand(command, systemFlags)}\n`
+}
+
+/** Ends a dry run by saying how to do it for real. `before` begins the same paragraph. */
+export function addYes(before = ''): Block {
+  return (layout) => render(`${before}Add --yes${layout.hasSeparator ? ` ${BEFORE_SEPARATOR}` : ''} to do it.`, layout)
 }
 
 export function notice({ text, command }: Pick<Notice, 'text' | 'command'>): Block {

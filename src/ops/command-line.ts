@@ -32,9 +32,18 @@ export function asFlags(flags: Flags): string {
  * has an unquoted `--` separator, the flags go before it.
  */
 export function withSystemFlags(command: string, systemFlags: string): string {
-  const [head = ''] = /^(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|(?! -- ).)*/s.exec(command) ?? []
-  return head + systemFlags + command.slice(head.length)
+  const [head, tail] = splitAtSeparator(command)
+  return head + systemFlags + tail
 }
+
+/** Splits the result of {@link commandLine} before its unquoted `--` separator. Without one, the tail is empty. */
+export function splitAtSeparator(command: string): readonly [head: string, tail: string] {
+  const [head = ''] = /^(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|(?! -- ).)*/s.exec(command) ?? []
+  return [head, command.slice(head.length)]
+}
+
+/** Where to add a flag to a command that has a separator. After it, a flag would be read as a name. */
+export const BEFORE_SEPARATOR = 'before the separator `--`'
 
 /** Returns the complete command line, ready to paste into a shell. */
 export function fullCommand(command: string, systemFlags = ''): string {

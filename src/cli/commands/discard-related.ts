@@ -21,7 +21,7 @@ import type { FoundSystem } from '../find-system.ts'
 import { withoutLineEnd } from '../flags.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
-import { type Block, notChecked, type Report, truncatedList, verbatim } from '../report.ts'
+import { addYes, type Block, notChecked, type Report, truncatedList, verbatim } from '../report.ts'
 import { describeTarget, printTarget, withTarget } from '../target.ts'
 
 type Options = Filter &
@@ -183,6 +183,6 @@ function describeStop(
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
     missing && ['Not found:', idLines(missing)],
-    !isDone && summary.rows > 0 && 'Add --yes to do it.',
+    !isDone && summary.rows > 0 && addYes(),
   ]
 }

@@ -13,7 +13,7 @@ import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
 import { describeEvent } from '../render-event.ts'
-import { type Block, notChecked, printToStderr, truncatedList, verbatim } from '../report.ts'
+import { addYes, type Block, notChecked, printToStderr, truncatedList, verbatim } from '../report.ts'
 import { describeTarget, printTarget, withTarget } from '../target.ts'
 
 type Options = NameFlags & ConfirmFlags & { readonly undelivered?: boolean; readonly related?: boolean }
@@ -207,7 +207,7 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
     open > 0 && warning,
     queued,
     dead > 0 && deadWarning,
-    'Add --yes to do it.',
+    addYes(),
   ]
 }
 

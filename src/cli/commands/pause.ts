@@ -14,7 +14,7 @@ import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } fro
 import { resolveDevName } from '../dev-names.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
-import { commandBlock, notChecked } from '../report.ts'
+import { addYes, commandBlock, notChecked } from '../report.ts'
 import { lastOf } from '../selections.ts'
 import { describeTarget, isLeftAlone, type TargetSystem, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
@@ -50,7 +50,7 @@ export function pauseCommand(io: Io): Command {
       const lines = [
         ...pauses.map((one) => `${pauseText(one, systemClock.now(), { dryRun: !yes })}.`),
         ...warnings.map((warning) => `! ${warning}`),
-        yes ? 'The pause normally takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
+        yes ? 'The pause normally takes effect within 10 seconds. To end it:' : addYes(),
       ]
 
       const { tally, open } = await countOpen(system, name)
@@ -92,7 +92,7 @@ export function resumeCommand(io: Io): Command {
 
       const ended = options.yes
         ? `The pause of ${name} has ended. Its events usually run within 5 minutes. If the handler asked for a longer wait, that event and its group wait longer.`
-        : `The pause of ${name} would end. Add --yes to do it.`
+        : addYes(`The pause of ${name} would end. `)
       const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
       const none = isElsewhere
         ? `! ${name} is paused in a consumer that may belong to another outbox.`

@@ -19,7 +19,7 @@ import {
   notDiscardedNotes,
   orderWarnings,
 } from '../render-redriven.ts'
-import { type Block, commandBlock, finalReport, notChecked, printToStderr, type Report } from '../report.ts'
+import { addYes, type Block, commandBlock, finalReport, notChecked, printToStderr, type Report } from '../report.ts'
 import { filterHints, type MultiValueMode, onlyQueuedNotes } from '../selections.ts'
 import { describeLeftAlone, describeTarget, isLeftAlone, withTarget } from '../target.ts'
 import { queueNotes, SEE_ALL } from './dead-letters.ts'
@@ -58,8 +58,6 @@ type ReportWording = {
   readonly next: Block
 }
 
-const ADD_YES = 'Add --yes to do it.'
-
 export async function redriveReport(context: Context, acted: ActionResult): Promise<Report> {
   const { filter, ids, cause, summary, outcomes } = acted
   const isAll = ids === undefined && cause === undefined && Object.keys(filter).length === 0
@@ -70,7 +68,7 @@ export async function redriveReport(context: Context, acted: ActionResult): Prom
     lists: 'repeat',
     dangers: orderWarnings(outcomes),
     warnings: summary.aborted ? [] : await pauseNotes(context.system, handlers),
-    next: [summary.planned > 0 && ADD_YES, summary.done > 0 && commandBlock('dead-letters', 'Next: ')],
+    next: [summary.planned > 0 && addYes(), summary.done > 0 && commandBlock('dead-letters', 'Next: ')],
   })
 }
 
@@ -85,7 +83,7 @@ export function discardReport(context: Context, acted: ActionResult): Report {
     done: 'discarded',
     left: 'not selected',
     lists: 'one-by-one',
-    next: [!spared && !missing.every(separatorIn) && otherFlags, planned > 0 && ADD_YES],
+    next: [!spared && !missing.every(separatorIn) && otherFlags, planned > 0 && addYes()],
   })
 }
 

@@ -4,7 +4,7 @@ import { formatTime, pluralize, scanText } from '../../ops/format.ts'
 import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
 import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
-import { type Block, finalReport, notChecked, verbatim } from '../report.ts'
+import { addYes, type Block, finalReport, notChecked, verbatim } from '../report.ts'
 import { describeNotSent, describePlanned, nameOfReason } from './render-replayed.ts'
 
 type Run = {
@@ -150,7 +150,7 @@ function notesOn({ resumed, notTaken = 0, otherTypes }: ReplaySummary): readonly
 function nextStep({ replayed, notTaken = 0, whole, ended }: ReplaySummary, request: ReplayOptions): Block {
   if (ended !== undefined) return 'Add --again to repeat it: its events then run once more.'
   if (!whole) return `The replay is not complete. Run the command again${exactTimes(request)} to continue.`
-  return request.dryRun && replayed > notTaken && 'Add --yes to do it.'
+  return request.dryRun && replayed > notTaken && addYes()
 }
 
 function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary, { missing }: ReplayOptions): Block {

@@ -1,5 +1,4 @@
-import { omitUndefined } from '../../base/members.ts'
-import { asFlags, commandLine, type Flags } from '../command-line.ts'
+import { asFlags, BEFORE_SEPARATOR, commandLine, type Flags, splitAtSeparator } from '../command-line.ts'
 import { formatDuration, formatTime, shellQuote } from '../format.ts'
 import type { Notice } from '../notice.ts'
 import { valuesOf } from '../one-or-many.ts'
@@ -112,7 +111,15 @@ export function unfinishedNote({ round, by, changed, command, isOvertaken }: Unf
       text: `${state} A later replay of the same handler has ended, so continuing this one can run old events after newer ones. If you still need it, see "Continue or start over" in docs/operate/replay.md.`,
     }
 
-  const how = command === undefined ? 'run it with the same options.' : 'read this dry run, then add --yes:'
-  const text = `${state} A replay can run finished events again. To continue it, ${how}`
-  return { kind, text, ...omitUndefined({ command: command?.replace(/ --yes$/, '') }) }
+  const text = `${state} A replay can run finished events again. To continue it,`
+  if (command === undefined) return { kind, text: `${text} run it with the same options.` }
+
+  // The stored command has `--yes` as its last flag. A name after the separator can be `--yes` too.
+  const [head, tail] = splitAtSeparator(command)
+  const where = tail === '' ? '' : ` ${BEFORE_SEPARATOR}`
+  return {
+    kind,
+    text: `${text} read this dry run, then add --yes${where}:`,
+    command: head.replace(/ --yes$/, '') + tail,
+  }
 }

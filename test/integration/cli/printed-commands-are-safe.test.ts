@@ -131,6 +131,38 @@ it.each(sampleOf(NAMINGS, 2))(
   },
 )
 
+it.each(['plain', '-a', '--yes', '-a --yes', "a -- 'b'"])(
+  '`status` continues a named replay of the key %s with a dry run, and says where --yes belongs',
+  async (key) => {
+    const runs: unknown[] = []
+    const handlers = [on('order.placed', 'pay', (event) => void runs.push(event.key))]
+    const shop = await startSystemWithCli(engine.client, { shop: { handlers } })
+    const events = ['first', key].map((one) => ({ source: 'shop', key: one }))
+    for (const event of events) await shop.write({ ...event, group: 'g' })
+    await shop.run()
+
+    const stop = new AbortController()
+    const stopped = { signal: stop.signal, onSent: () => stop.abort() }
+    await replay({ ...shop.system, clock: shop.clock }, { events, handlers: ['shop/pay'], by: 'ann', ...stopped })
+    await shop.run()
+    expect(runs).toEqual(['first', key, 'first'])
+
+    const { out } = await runCommand(['status', ...shop.where])
+    const where = key.startsWith('-') ? ' before the separator `--`' : ''
+    const argv = wordsOf(/dynamodb-outbox (replay .*)/.exec(out)?.[1] ?? '')
+    const dryRun = await runCommand(argv)
+    await shop.run()
+    expect(runs).toHaveLength(3)
+    expect(out.replace(/\s+/g, ' ')).toContain(`read this dry run, then add --yes${where}:`)
+    expect(dryRun.out).toContain(`Add --yes${where} to do it.`)
+
+    await runCommand(argv.toSpliced(where ? argv.indexOf('--') : argv.length, 0, '--yes'))
+    await shop.run()
+    expect(runs).toEqual(['first', key, 'first', key])
+    expect((await runCommand(['status', ...shop.where])).out).not.toContain('dynamodb-outbox replay')
+  },
+)
+
 it('`replay` warns how many already handled events will run again', async () => {
   const runs: unknown[] = []
   const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]

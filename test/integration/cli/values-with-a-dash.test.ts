@@ -47,3 +47,12 @@ it.each(['-V', '-V status', 'status --version', 'status --json -V', 'forget --ve
     expect(await runCommand(line.split(' '))).toEqual({ code: EXIT.ok, out: '1.2.3\n', err: '' })
   },
 )
+
+it.each([
+  ['-late', ' before the separator `--`'],
+  ['late', ''],
+])('the dry run of `forget` for the key %s says where to add --yes', async (key, place) => {
+  await world.putRow(relayedRow(unorderedRow(key, { source: 'shop' })))
+  const { out } = await runCommand(['forget', ...where, '--reason=asked', '--undelivered', '--', 'shop', key])
+  expect(out).toContain(`Add --yes${place} to do it.`)
+})
