@@ -54,8 +54,8 @@ export type ClaimRequest = LedgerKey & {
    */
   readonly parked?: LedgerRow | undefined
   /**
-   * Allows the claim even if the event's retry is not due yet. Used to dead-letter an event before SQS removes its
-   * message.
+   * Allows the claim even if the event's retry is not due yet, or would have to run in isolation. Used to dead-letter
+   * an event before SQS removes its message, which calls no handler.
    */
   readonly early?: boolean | undefined
   /**
@@ -233,6 +233,7 @@ function afterFailure(row: LedgerRow, request: ClaimRequest, now: number): Claim
  */
 function afterCrash(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
   if (mustWait(row, row.lease, now)) return { status: 'deferred', until: row.lease }
+  if (request.early) return { status: 'free', state: nextRun(row, request, 'running'), takenOver: 'lapsed' }
   if (!request.alone) return { status: 'suspect' }
   return { status: 'free', state: nextRun(row, request, 'alone'), takenOver: 'lapsed' }
 }
@@ -247,6 +248,8 @@ function afterCrashInIsolation(row: LedgerRow, request: ClaimRequest, now: numbe
   const attempts = row.attempts + 1
   if (attempts >= request.maxAttempts)
     return exhausted({ ...row, attempts, failure: row.outOfTime === row.token ? OUT_OF_TIME : CRASHED })
+  if (request.early)
+    return { status: 'free', state: { ...nextRun(row, request, 'running'), attempts }, takenOver: 'crashed' }
 
   const retryAt = row.lease + retryBackoff(attempts, request.backoff) * 1000
   if (mustWait(row, retryAt, now)) return { status: 'deferred', until: retryAt }
