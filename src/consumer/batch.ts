@@ -10,7 +10,7 @@ import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import { createEarlyClaims } from './early-claim.ts'
 import type { Message } from './message.ts'
-import { dueBeforeExpiry } from './retention.ts'
+import { dueBeforeExpiry, isLastDelivery } from './retention.ts'
 import { type ConsumerDependencies, type MessageContext, taskOf } from './run-job.ts'
 import { runMessage } from './run-message.ts'
 import { watchGroups } from './slow-batch.ts'
@@ -89,17 +89,18 @@ export async function runBatch(
 
 /** Finds the suspect with the highest receive count, so that none starves. */
 async function findSuspect(
-  { ledger, registry, logger, clock }: ConsumerDependencies,
+  dependencies: ConsumerDependencies,
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<{ readonly suspect?: Message | undefined; readonly checkedForSuspects: boolean }> {
+  const { ledger, registry, logger, clock } = dependencies
   const known = messages.filter(({ receiveCount }) => receiveCount > 1)
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
   if (asked.length === 0) return { checkedForSuspects: true }
   if (isTooLateToStart(clock, { time: invocation })) return { checkedForSuspects: false }
 
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
-    const groupState = { hasProgressed: false, hasUsedTime: false }
+    const groupState = { hasProgressed: false, hasUsedTime: false, isTooSlow: false }
     const own = claimRequest(taskOf({ message, invocation, alone: false, groupState }, job))
     // With `onDeadLetter: 'hold'`, older events of the group may be waiting in the ledger, and they run before this
     // message's own event. If a process crashed, it was running the oldest of those events. So check the ledger row of
@@ -126,7 +127,11 @@ async function findSuspect(
     if ((firstUnfinished.get(message.group) ?? message) !== message) continue
     const status = decisions[n]?.status
     if (status === 'free' || status === 'deferred') firstUnfinished.set(message.group, message)
-    if (status === 'suspect' && message.receiveCount > (suspect?.receiveCount ?? 0)) suspect = message
+    if (status !== 'suspect') continue
+
+    // On its last delivery, a suspect is not retried. It becomes a dead letter, which needs no isolation.
+    if (isLastDelivery(dependencies, message)) firstUnfinished.set(message.group, message)
+    else if (message.receiveCount > (suspect?.receiveCount ?? 0)) suspect = message
   }
   return { suspect, checkedForSuspects: true }
 }
@@ -143,7 +148,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   const watch = watchGroups(dependencies, invocation, groups.length)
 
   await forEachConcurrently(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
-    const groupState = { hasProgressed: false, hasUsedTime: place >= MAX_CONCURRENT_GROUPS }
+    const groupState = { hasProgressed: false, hasUsedTime: place >= MAX_CONCURRENT_GROUPS, isTooSlow: false }
     const early = createEarlyClaims(dependencies, group, lost)
     for (const [n, message] of group.entries()) {
       groupState.hasProgressed ||= n > 0

@@ -8,6 +8,7 @@ import { isDead } from '../ledger/format/state.ts'
 import type { HeldEvent } from '../ledger/store/dynamo-reads.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { type Message, readMessage } from './message.ts'
+import { jobBeforeExpiry } from './retention.ts'
 import {
   type ConsumerDependencies,
   hasTimeFor,
@@ -54,9 +55,10 @@ export async function runJobWithHold(
 
   let { hold } = parking
   while (hold.head < hold.tail) {
-    if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
+    const own = jobBeforeExpiry(dependencies, received, job)
+    if (!hasTimeFor(received, own)) return yieldToOthers(dependencies, received)
     const held = await letters.head(hold)
-    const outcome = held === undefined ? DONE : await runHead(dependencies, received, job, hold, held)
+    const outcome = held === undefined ? DONE : await runHead(dependencies, received, own, hold, held)
     if (outcome.status !== 'done') return outcome
     hold = await letters.advance(hold)
     groupState.hasProgressed = true
@@ -68,8 +70,8 @@ export async function runJobWithHold(
  * Runs the oldest of the events that wait in the ledger because of a dead letter in their group (`onDeadLetter:
  * 'hold'`). The caller moves on to the next waiting event only if the outcome is `done`.
  *
- * `own` is the job for the SQS message that triggered this run. Near `maxReceiveCount`, that job is to dead-letter the
- * event without calling the handler. In that case, the oldest waiting event is dead-lettered instead.
+ * `own` is the job for the SQS message that triggered this run. If SQS is about to remove that message, the job is to
+ * dead-letter the event without calling the handler. In that case, the oldest waiting event is dead-lettered instead.
  */
 async function runHead(
   dependencies: ConsumerDependencies,

@@ -1,6 +1,6 @@
 import { runAttempt } from '../handler/attempt.ts'
 import type { Registry } from '../handler/define/registry.ts'
-import { earlyDeadLetterJob } from '../handler/task/jobs.ts'
+import { earlyDeadLetterJob, type Job } from '../handler/task/jobs.ts'
 import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task/task.ts'
 import type { Message } from './message.ts'
 
@@ -14,6 +14,10 @@ export type Retention = Pick<AttemptDependencies, 'clock'> & {
   readonly retentionSeconds: number
 }
 type WithSentAt = Pick<Message, 'sentAt'>
+type Delivery = {
+  readonly message: Pick<Message, 'sentAt' | 'receiveCount'>
+  readonly groupState: { isTooSlow: boolean }
+}
 
 /**
  * The fraction of the queue's retention period after which an unfinished event is dead-lettered. The remainder (17
@@ -34,6 +38,25 @@ const timeLeft = ({ clock, retentionSeconds }: Retention, { sentAt }: WithSentAt
 /** Whether the message is so close to the end of the queue's retention period that it must not be postponed again. */
 export function isExpiring(retention: Retention, message: WithSentAt): boolean {
   return timeLeft(retention, message) >= 0 && retention.clock.now() >= endOfWaiting(retention, message)
+}
+
+/** The fraction of the retention period after which a redelivery is the message's last: 6.7 hours before day 14. */
+const LAST_DELIVERY_FRACTION = 0.98
+
+/**
+ * Whether this delivery must leave the event finished or dead. A retry in isolation and a further page are normally due
+ * at once, but they would now take the time that the messages behind this one need.
+ */
+export function isLastDelivery(retention: Retention, message: Delivery['message']): boolean {
+  const left = timeLeft(retention, message)
+  const lastPart = retention.retentionSeconds * 1000 * (1 - LAST_DELIVERY_FRACTION)
+  return message.receiveCount > 1 && left >= 0 && left <= lastPart
+}
+
+/** Replaces a handler's call with a dead letter if this is the message's last delivery, and its group is too slow. */
+export function jobBeforeExpiry(retention: Retention, { message, groupState }: Delivery, job: Job): Job {
+  const skipsCall = job.kind === 'run' && groupState.isTooSlow && isLastDelivery(retention, message)
+  return skipsCall ? earlyDeadLetterJob(job, EXPIRING) : job
 }
 
 /**
@@ -78,7 +101,7 @@ const skipping = new WeakMap<Registry, Map<string, number>>()
 export async function runBeforeRetention(
   dependencies: AttemptDependencies & Retention & { readonly registry: Registry },
   task: Task,
-  message: WithSentAt,
+  { message, groupState }: Delivery,
 ): Promise<TaskOutcome> {
   const { clock, registry } = dependencies
   const { name } = task.job
@@ -93,15 +116,20 @@ export async function runBeforeRetention(
   // - If it is not, its timestamp or the retention setting is wrong, because SQS delivers no expired messages. It is
   //   retried as usual.
   const wasKept = timeLeft(dependencies, message) >= 0
+  const isLast = isLastDelivery(dependencies, message)
   const outcome = await runAttempt(dependencies, task)
 
   const now = clock.now()
+  const ranMs = now - begun
+  groupState.isTooSlow ||= isLast && (outcome.status === 'suspect' || ranMs >= HUNG_MS)
+  const isDueAtOnce = outcome.status === 'retry' && outcome.due <= now
+  if (isLast && (outcome.status === 'suspect' || isDueAtOnce)) return giveUp()
+
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
   // If the retry is due immediately, the handler has not failed: the invocation just ran out of time. Retry instead of
   // dead-lettering, provided that SQS keeps the message long enough for another run of the same length.
-  if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
+  if (isDueAtOnce && timeLeft(dependencies, message) > ranMs) return outcome
 
-  const ranMs = now - begun
   if (ranMs >= HUNG_MS) {
     const skippedUntil = skipping.get(registry) ?? new Map<string, number>()
     skippedUntil.set(name, now + ranMs * SKIP_FACTOR)

@@ -39,6 +39,8 @@ export type MessageContext = {
     /** True once a handler has finished one of the group's events, or has committed a page of work for one. */
     hasProgressed: boolean
     hasUsedTime: boolean
+    /** True once a message's last delivery before its expiry has met a crashed or slow call. */
+    isTooSlow: boolean
   }
   /**
    * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
@@ -76,7 +78,7 @@ export async function runJob(
 
   const task = { ...taskOf(received, job), ...received.earlyHooks, onIgnored }
   const begun = clock.now()
-  const ran = await runBeforeRetention(dependencies, task, message)
+  const ran = await runBeforeRetention(dependencies, task, received)
 
   // The handler is still running after its timeout. Keep the message in the queue so that its FIFO group stays locked,
   // even if the event is finished or has no attempts left.

@@ -10,6 +10,7 @@ import type { EarlyClaims } from './early-claim.ts'
 import { runJobWithHold } from './hold.ts'
 import { receiveLimitReason } from './last-receive.ts'
 import { type Message, readMessage } from './message.ts'
+import { jobBeforeExpiry } from './retention.ts'
 import {
   type ConsumerDependencies,
   hasTimeFor,
@@ -61,8 +62,13 @@ export async function runMessage(
   }
 }
 
-async function startJob(dependencies: ConsumerDependencies, received: MessageContext, job: Job): Promise<JobOutcome> {
+async function startJob(
+  dependencies: ConsumerDependencies,
+  received: MessageContext,
+  planned: Job,
+): Promise<JobOutcome> {
   const { message } = received
+  const job = jobBeforeExpiry(dependencies, received, planned)
   if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
   if (!job.holds) return runJob(dependencies, received, job)
 
