@@ -109,6 +109,9 @@ async function closeMoved(
     round,
   } = message.rerun
   if (id === message.id && jobs.some((job) => job.name === name)) return undefined
+  // An unparsable message has not reached its handler. Its new dead letter is `<consumer>/-`, whose redrive skips every
+  // handler with a closed row. So the handler's own dead letter must stay open.
+  if (!message.content.ok && name !== `${dependencies.registry.name}/-`) return undefined
 
   const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round).catch(unavailable)
   if (!failed) return undefined
