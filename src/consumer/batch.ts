@@ -9,6 +9,7 @@ import { NO_SIGNAL_HINT } from '../handler/timeout/time-limit.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import { createEarlyClaims } from './early-claim.ts'
+import { planParked } from './hold.ts'
 import type { Message } from './message.ts'
 import { dueBeforeExpiry, isLastDelivery } from './retention.ts'
 import { type ConsumerDependencies, type MessageContext, taskOf } from './run-job.ts'
@@ -104,10 +105,14 @@ async function findSuspect(
     const own = claimRequest(taskOf({ message, invocation, alone: false, groupState }, job))
     // With `onDeadLetter: 'hold'`, older events of the group may be waiting in the ledger, and they run before this
     // message's own event. If a process crashed, it was running the oldest of those events. So check the ledger row of
-    // that event instead.
+    // that event instead, with that event's own `maxAttempts` and backoff.
     const held = job.holds ? await ledger.letters.holdOf(own, message.groupId).then(ledger.letters.head) : undefined
-    const parked = held?.row
-    return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
+    if (held?.row === undefined || held.letter === undefined) return own
+
+    const head = planParked(dependencies, message, held.row, held.letter)
+    return claimRequest(
+      taskOf({ message: head.message, invocation, alone: false, groupState, parked: held.row }, head.job),
+    )
   }
 
   const looking = Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)

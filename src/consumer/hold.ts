@@ -91,10 +91,23 @@ async function runHead(
     return { status: 'dead' }
   }
 
-  const message = parkedMessage(dependencies, received.message, row, letter)
-  const planned = { ...planJob(message, dependencies.registry, name), holds: true }
+  const { message, job: planned } = planParked(dependencies, received.message, row, letter)
   const job = isEarlyDeadLetterJob(own) ? earlyDeadLetterJob(planned, own.reason ?? '') : planned
   return runJob(dependencies, { ...received, message, parked: row, earlyHooks: undefined }, job)
+}
+
+/**
+ * Returns a parked event's message and job. Types that share a handler name can have different options, so the job of
+ * the message in flight does not apply to it.
+ */
+export function planParked(
+  dependencies: ConsumerDependencies,
+  inFlight: Message,
+  row: LedgerRow,
+  letter: Letter,
+): { readonly message: Message; readonly job: Job } {
+  const message = parkedMessage(dependencies, inFlight, row, letter)
+  return { message, job: { ...planJob(message, dependencies.registry, row.name), holds: true } }
 }
 
 /**
