@@ -15,6 +15,9 @@ const REPLAY_PK = 'H#replay'
 /** TTL of a replay's checkpoint. After it expires, running an unfinished replay again starts from the beginning. */
 const KEEP_SECONDS = 30 * 86_400
 
+/** The `position` of a replay that has sent nothing, and so can still take a new round. It parses as no checkpoint. */
+const NOT_STARTED = { S: 'null' }
+
 /** A replay that is running or has ended. */
 export type ReplayRecord = {
   readonly name: string
@@ -37,6 +40,8 @@ type NewReplay = {
   /** The CLI command that resumes this replay. It is stored so that `status` can print it. */
   readonly command?: string
   readonly named?: NamedReplayScope
+  /** Only lists the replay. The caller must call `beginReplay` again without this option before it sends anything. */
+  readonly isProvisional?: boolean
 }
 
 /** What a replay of named events sends: its handlers, and a short hash of each event that has a group. */
@@ -51,18 +56,20 @@ type NamedReplayScope = { readonly handlers: readonly string[]; readonly marks: 
  *
  * The round is a number that identifies the replay, and a handler runs an event only once per round. Concurrent runs
  * share the record, and therefore the round. `again` restarts a finished replay. A new record takes its round and
- * end time from `former`, if that is given.
+ * end time from `former`, if that is given. A provisional record is replaced like a missing one.
  */
 export async function beginReplay(
   system: CheckedSystem,
-  { name, again, entry, command = '', named }: NewReplay,
+  { name, again, entry, command = '', named, isProvisional = false }: NewReplay,
   former?: Pick<ReplayRecord, 'round' | 'ended'>,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
   const { round = now, ended } = former ?? {}
   const { by, reason = '' } = entry
+  const isUnstarted = isProvisional && former === undefined
   const set = {
     round: numberValue(round),
+    ...(isUnstarted && { position: NOT_STARTED }),
     ...(ended === undefined ? {} : { ended: numberValue(ended) }),
     expires: numberValue(Math.floor(now / 1000) + KEEP_SECONDS),
     by: { S: by },
@@ -71,14 +78,18 @@ export async function beginReplay(
     ...(named && { named: { S: JSON.stringify(named) } }),
     changed: numberValue(now),
   }
-  const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
-  const remove = ['afterPk', 'afterSk', 'position', ...(ended === undefined ? ['ended'] : [])]
+  const condition = [
+    'attribute_not_exists(#round) OR #expires <= :now',
+    '(#position = :notStarted AND attribute_not_exists(#ended) AND attribute_not_exists(#afterPk))',
+    ...(again ? ['attribute_exists(#ended)'] : []),
+  ].join(' OR ')
+  const remove = ['afterPk', 'afterSk', 'position', 'ended'].filter((attribute) => !(attribute in set))
 
   const found = await update(system, name, {
     set,
     remove,
     condition,
-    values: { ':now': numberValue(Math.floor(now / 1000)) },
+    values: { ':now': numberValue(Math.floor(now / 1000)), ':notStarted': NOT_STARTED },
   })
   return found === undefined ? recordOf(name, set) : recordOf(name, found)
 }

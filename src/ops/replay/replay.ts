@@ -122,26 +122,39 @@ async function sendRecorded(
   options: ReplayOptions,
   sending: SendContext,
 ): Promise<ReplaySummary> {
-  const { missing, by, reason, again = false } = options
+  const { missing, by, reason, signal, again = false } = options
   const entry = historyEntry('replay', { by, reason, at: system.clock.now() })
   const name = missing ? `${checkpointKey(options)} ${system.clock.id()}` : checkpointKey(options)
   const formerName = legacyCheckpointKey(options)
   const former = formerName === undefined ? undefined : await findFormerReplay(system, formerName)
-  const record = await beginReplay(system, { name, entry, again, command: commandOf(options) }, former)
+  const request = { name, entry, command: commandOf(options) }
+
+  // See "When a replay gets its round" in docs/internals/replay.md.
+  const isProvisional = countsFirst(options) || (!missing && signal?.aborted === true)
+  let record = await beginReplay(system, { ...request, again, isProvisional }, former)
+  if (isProvisional && record.ended === undefined) {
+    if (countsFirst(options)) await count(system, options, { ...sending, start: record.position })
+    if (signal?.aborted) {
+      const unchecked = undefinedIfEmpty(sending.unchecked)
+      return { round: record.round, replayed: 0, left: 0, whole: false, ...omitUndefined({ unchecked }) }
+    }
+    // Without `again`, because a concurrent run may have finished this replay during the count.
+    record = await beginReplay(system, { ...request, again: false }, former)
+  }
+
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
 
-  const start = record.position
-  if (countsFirst(options)) {
-    const dry = { ...options, dryRun: true, onSent: () => {} }
-    const { repeated = 0, warnings = [] } = await sendAll(system, dry, { ...sending, start })
-    for (const warning of warnings) options.onWarning?.(warning)
-    if (!options.signal?.aborted) options.onCounted?.(repeated)
-  }
-
-  const summary = await sendAll(system, options, { ...sending, record, start })
+  const summary = await sendAll(system, options, { ...sending, record, start: record.position })
   if (summary.whole) await endReplay(system, record)
   return { ...summary, round }
+}
+
+async function count(system: CheckedSystem, options: ReplayOptions, sending: SendContext): Promise<void> {
+  const dry = { ...options, dryRun: true, onSent: () => {} }
+  const { repeated = 0, warnings = [] } = await sendAll(system, dry, sending)
+  for (const warning of warnings) options.onWarning?.(warning)
+  if (!options.signal?.aborted) options.onCounted?.(repeated)
 }
 
 function countsFirst({ onCounted, missing, handle }: ReplayOptions): boolean {

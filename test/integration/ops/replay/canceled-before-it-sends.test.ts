@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest'
+import { type ReplayOptions, type ReplaySummary, replay } from '../../../../src/ops/index.ts'
+import { readUnfinished } from '../../../../src/ops/replay/unfinished.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
+import { asks, precededBy } from '../../../support/faults/wire.ts'
+import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+const COUNTING = { onCounted: () => {} }
+const ALL = { source: 'shop', handlers: ['c/pay'], ...ANN, onEstimate: () => true }
+
+async function openShop(): Promise<WiredShop> {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.order([1], 'a')
+  await shop.order([2], 'b')
+  shop.done.length = 0
+  return shop
+}
+
+/** Waits out the deduplication window of SQS first, so that only the round can stop a duplicate. */
+async function replayLater(shop: WiredShop, options: Partial<ReplayOptions> = {}): Promise<ReplaySummary> {
+  shop.skip(10 * MINUTE)
+  const summary = await replay(shop.system, { ...ALL, ...options })
+  await shop.run()
+  return summary
+}
+
+function canceledAtCount(): Partial<ReplayOptions> {
+  const stop = new AbortController()
+  return { signal: stop.signal, onCounted: () => stop.abort() }
+}
+
+const BEFORE: Record<string, (shop: WiredShop) => Promise<unknown>> = {
+  'no other replay': async () => {},
+  'a replay that was canceled at its count': (shop) => replayLater(shop, canceledAtCount()),
+  'a replay that was canceled at once': (shop) => replayLater(shop, { signal: AbortSignal.abort() }),
+  'a replay that failed at its count': (shop) => {
+    const onCounted = (): never => {
+      throw new Error('too many')
+    }
+    return expect(replayLater(shop, { onCounted })).rejects.toThrow('too many')
+  },
+}
+
+describe.each(Object.entries(BEFORE))('after %s, a rebuild', (_, arrange) => {
+  it.each([
+    ['that counts first', COUNTING],
+    ['that does not count', {}],
+  ])('%s includes a group that was tried in between', async (_, options) => {
+    const shop = await openShop()
+    await arrange(shop)
+    await replayLater(shop, { group: 'a' })
+    expect(shop.done.splice(0)).toEqual(['pay 1'])
+
+    expect(await replayLater(shop, options)).toMatchObject({ replayed: 2, whole: true })
+    expect(shop.done.toSorted()).toEqual(['pay 1', 'pay 2'])
+  })
+})
+
+it('lists a replay while it counts, and returns a round if it is canceled then', async () => {
+  const shop = await openShop()
+  const listed: unknown[] = []
+  const list = async (): Promise<unknown> => listed.push(...(await readUnfinished(checkSystem('status', shop.direct))))
+  shop.operator.once(asks('Scan', shop.system.outboxTable), precededBy(list))
+
+  const { round } = await replayLater(shop, canceledAtCount())
+  expect(round).toBeTypeOf('number')
+  expect(listed).toMatchObject([{ round, by: 'ann' }])
+})
+
+it('keeps the round of a replay that has sent something, even if its next run is canceled at the count', async () => {
+  const shop = await openShop()
+  const stop = new AbortController()
+  const first = await replayLater(shop, { ...COUNTING, signal: stop.signal, onSent: () => stop.abort() })
+  expect(first.whole).toBe(false)
+  expect(shop.done).not.toEqual([])
+
+  await replayLater(shop, canceledAtCount())
+  expect(await replayLater(shop, COUNTING)).toMatchObject({ round: first.round, whole: true })
+  expect(shop.done.toSorted()).toEqual(['pay 1', 'pay 2'])
+})
+
+it.each([
+  ['finishes', false],
+  ['is interrupted', true],
+])('shares its round with a run that starts during its count, and %s', async (_, isInterrupted) => {
+  const shop = await openShop()
+  const stop = new AbortController()
+  const options = { ...COUNTING, again: true }
+  let other: ReplaySummary | undefined
+  const runOther = async (): Promise<void> => {
+    other = await replayLater(shop, { ...options, signal: stop.signal, onSent: () => isInterrupted && stop.abort() })
+    shop.skip(10 * MINUTE)
+  }
+  shop.operator.once(asks('Scan', shop.system.outboxTable), precededBy(runOther))
+
+  const { round, whole } = await replayLater(shop, options)
+  expect({ round, whole }).toEqual({ round: other?.round, whole: true })
+  expect(shop.done.toSorted()).toEqual(['pay 1', 'pay 2'])
+})
