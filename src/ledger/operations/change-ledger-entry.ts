@@ -21,7 +21,18 @@ import { type LedgerTable, ledgerRowKey } from '../format/items.ts'
 import type { EventNames, LedgerKey, LedgerRow } from '../format/ledger-row.ts'
 import type { Letter } from '../format/letter.ts'
 import { indexSortKey } from '../format/open-index.ts'
-import { cursorOf, isActive, isClaimed, isClosed, isDead, isDone, isGivenUp, stateOf } from '../format/state.ts'
+import {
+  cursorOf,
+  isActive,
+  isClaimed,
+  isClosed,
+  isDead,
+  isDone,
+  isGivenUp,
+  placeInHold,
+  stateOf,
+  turnOf,
+} from '../format/state.ts'
 import { readHold, readPosition, readRows } from '../store/dynamo-reads.ts'
 import {
   changeHold,
@@ -65,28 +76,49 @@ async function changeLedgerEntry(
   return found
 }
 
+export type DiscardSettings = {
+  /** The ledger's retention, for an entry that has no row to tell it. */
+  readonly keepSeconds?: number | undefined
+  /** False if the event cannot be in a consumer's queue: it belongs to a worker, or its message was found in the DLQ. */
+  readonly mayBeQueued?: boolean
+}
+
 /**
  * Marks a ledger row as discarded, and deletes the SQS message that the ledger has saved for it. The predicate `takes`
  * decides whether the row may be discarded, and is called again if the row changes concurrently.
  *
  * Returns `closed` on success, `refused` if `takes` returns false, and `handled` if the handler finished the event
- * first. `keepSeconds` is the ledger's retention, for an entry that has no row to tell it.
+ * first.
  */
 export async function discardLedgerEntry(
   ledgerEntry: LedgerEntry,
   act: HistoryEntry,
   takes: (found: LedgerEntry) => boolean = () => true,
-  keepSeconds = KEEP_SECONDS,
+  { keepSeconds = KEEP_SECONDS, mayBeQueued = false }: DiscardSettings = {},
 ): Promise<'closed' | 'handled' | 'refused'> {
   const last = await changeLedgerEntry(ledgerEntry, (found) => {
     if (isDone(found.row)) return withoutLetter(found)
     const now = found.ledger.clock.now()
     const kept = found.row === undefined ? { expires: toSeconds(now) + Math.max(KEEP_SECONDS, keepSeconds) } : {}
-    return takes(found) ? toDiscarded(found, act, now, kept) : []
+    const queued = mayBeQueued && crashLeftMessage(found.row, now) ? { due: now } : {}
+    return takes(found) ? toDiscarded(found, act, now, { ...kept, ...queued }) : []
   })
 
   if (stateOf(last?.row) === 'handled') return 'handled'
   return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
+}
+
+/**
+ * Whether a process has crashed before it could finish the event or make it a dead letter, so that the message is still
+ * in the queue. `forget` learns of that message only from `due`, which a crash does not set.
+ *
+ * A process whose lease has not expired normally deletes the message itself. An event that waits under a rate limit
+ * already has a `due`, and a parked event runs from the ledger.
+ */
+function crashLeftMessage(row: LedgerRow | undefined, now: number): boolean {
+  if (row === undefined || row.lease > now) return false
+  if (turnOf(row) !== undefined || placeInHold(row) !== undefined) return false
+  return isClaimed(row) || stateOf(row) === 'exhausted'
 }
 
 /** The maximum number of actions in one DynamoDB transaction. */

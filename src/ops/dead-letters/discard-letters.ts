@@ -2,7 +2,7 @@ import { omitUndefined } from '../../base/members.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isDead } from '../../ledger/format/state.ts'
 import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
-import { discardLedgerEntry } from '../../ledger/operations/change-ledger-entry.ts'
+import { type DiscardSettings, discardLedgerEntry } from '../../ledger/operations/change-ledger-entry.ts'
 import { emptyLedgerEntry, type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { scanLedger } from '../store/open-lists.ts'
@@ -38,10 +38,11 @@ export function createDiscard(
   const close = async (
     entry: LedgerEntry,
     takes: (found: LedgerEntry) => boolean,
+    { mayBeQueued = false }: Pick<DiscardSettings, 'mayBeQueued'> = {},
   ): ReturnType<typeof discardLedgerEntry> => {
     const { ledger, row } = entry
     if (row === undefined && !retentions.has(ledger.tableName)) retentions.set(ledger.tableName, readRetention(ledger))
-    return discardLedgerEntry(entry, act, takes, await retentions.get(ledger.tableName))
+    return discardLedgerEntry(entry, act, takes, { keepSeconds: await retentions.get(ledger.tableName), mayBeQueued })
   }
 
   /**
@@ -112,7 +113,7 @@ export function createDiscard(
       return true
     }
     return {
-      outcome: found !== undefined && (await close(found, takes)) === 'closed' ? 'done' : 'left',
+      outcome: found !== undefined && (await close(found, takes, { mayBeQueued: true })) === 'closed' ? 'done' : 'left',
     }
   }
 

@@ -1,0 +1,94 @@
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../../src/base/errors.ts'
+import { discard, forget, redrive } from '../../../../src/ops/index.ts'
+import { asks, precededBy } from '../../../support/faults/wire.ts'
+import { ANN, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+async function send(shop: WiredShop, key: string, group = key): Promise<string> {
+  const id = await shop.write({ key, group })
+  await shop.relayPending()
+  return id
+}
+
+/** Forgets the event with the key 1, and compares the report with what is really left. */
+async function expectRemnants(shop: WiredShop, places: readonly string[]): Promise<void> {
+  const { remains = [] } = await forget(shop.system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+  expect({ said: remains.map(({ name }) => name), real: shop.search('secret-1') }).toEqual({
+    said: places,
+    real: places,
+  })
+}
+
+async function discardEvent(shop: WiredShop, id: string): Promise<void> {
+  const { done } = await discard(shop.system, { ...WHY, select: { ids: [id] }, retrying: true })
+  expect(done).toBeGreaterThan(0)
+}
+
+const CRASHES: Record<string, (shop: WiredShop) => void> = {
+  'in its handler': (shop) => {
+    shop.handle = shop.crash
+  },
+  'while it became a dead letter': (shop) => shop.consumer.once(asks('SendMessage'), precededBy(shop.crash)),
+}
+
+describe.each(Object.entries(CRASHES))('if a discarded event had crashed %s, `forget`', (_, arrange) => {
+  async function crashAndDiscard(): Promise<WiredShop> {
+    const shop = openWiredShop()
+    arrange(shop)
+    const id = await send(shop, '1')
+    await shop.deliver()
+    shop.skip(HOUR)
+    await discardEvent(shop, id)
+    shop.skip(HOUR)
+    return shop
+  }
+
+  it('names the queue while the consumer is stopped', async () => {
+    await expectRemnants(await crashAndDiscard(), ['c.fifo'])
+  })
+
+  it('names nothing once the consumer has deleted the message', async () => {
+    const shop = await crashAndDiscard()
+    await shop.run()
+    await expectRemnants(shop, [])
+  })
+})
+
+describe('although the queue has a backlog, `forget` names nothing for an event that was discarded', () => {
+  it('while its handler was running', async () => {
+    const shop = openWiredShop()
+    const id = await send(shop, '1')
+    shop.handle = () => discardEvent(shop, id)
+    await shop.run(HOUR)
+    await send(shop, '2')
+    await expectRemnants(shop, [])
+  })
+
+  it('after SQS had moved its crashed message to the DLQ', async () => {
+    const shop = openWiredShop()
+    shop.handle = shop.crash
+    await send(shop, '1')
+    await shop.deliver()
+    shop.skip(HOUR)
+    for (const { body, groupId, handle = '' } of shop.queue.receive(1)) {
+      shop.deadLetters.accept({ MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: 'moved' })
+      shop.queue.delete(handle)
+    }
+    expect(await discard(shop.system, { ...WHY, select: { all: true } })).toMatchObject({ done: 1 })
+    await send(shop, '2')
+    await expectRemnants(shop, [])
+  })
+
+  it('after it had been parked, and had then crashed', async () => {
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 3 } })
+    shop.handle = () => Promise.reject(permanentError('refused'))
+    const [head, parked] = await shop.order([0, 1], 'g')
+    shop.handle = ({ event }) => event.key === '1' && shop.crash()
+    await redrive(shop.system, { ...ANN, select: { ids: [head] } })
+    await shop.deliver()
+    shop.skip(HOUR)
+    expect(shop.runs.at(-1)).toBe('pay 1')
+    await discardEvent(shop, parked)
+    await expectRemnants(shop, [])
+  })
+})
