@@ -12,6 +12,7 @@ import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import {
   deadLetterQueues,
   LONGEST_RETENTION_MS,
+  type QueueTimes,
   queueName,
   readDepthWithDelayed,
   readQueueTimes,
@@ -222,6 +223,9 @@ async function retentionOf({ sqs }: CheckedSystem, queueUrl: string): Promise<nu
   return (await readQueueTimes(sqs, queueUrl))?.retentionMs ?? LONGEST_RETENTION_MS
 }
 
+/** The limits of SQS. If a queue's times cannot be read, any shorter guess could take a queued message for deleted. */
+const LONGEST_TIMES: QueueTimes = { retentionMs: LONGEST_RETENTION_MS, visibilityMs: 12 * 3_600_000 }
+
 /** After a pause ends, SQS redelivers the waiting messages within this time, even if the pause lasted days. */
 const AFTER_PAUSE_MS = 3_600_000
 
@@ -299,7 +303,7 @@ async function inQueue(
   const suspects = seemsEmpty ? all.filter((event) => lastSent(event, keeps, now) > now - COUNT_LAG_MS) : all
   if (suspects.length === 0) return []
 
-  const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
+  const { retentionMs, visibilityMs } = (await readQueueTimes(system.sqs, queueUrl)) ?? LONGEST_TIMES
   const { ledger } = consumer
   const ownerOf = (one: HandlerClue): ConsumerResources | undefined => findOwner(deliveries, one)
   const pauses = (await readPauseEnds(ledger)).filter(

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, forget, redrive } from '../../../../src/ops/index.ts'
-import { asks, precededBy } from '../../../support/faults/wire.ts'
-import { ANN, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { asks, precededBy, refused } from '../../../support/faults/wire.ts'
+import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 async function send(shop: WiredShop, key: string, group = key): Promise<string> {
   const id = await shop.write({ key, group })
@@ -89,6 +89,36 @@ describe('although the queue has a backlog, `forget` names nothing for an event 
     shop.skip(HOUR)
     expect(shop.runs.at(-1)).toBe('pay 1')
     await discardEvent(shop, parked)
+    await expectRemnants(shop, [])
+  })
+})
+
+describe.each([
+  ['can', false],
+  ['cannot', true],
+])('if `forget` %s read the times of the queue', (_, isUnreadable) => {
+  async function forgetInFlight(): Promise<WiredShop> {
+    const shop = openWiredShop()
+    shop.handle = shop.crash
+    await send(shop, '1')
+    await shop.deliver()
+    shop.skip(5 * MINUTE)
+    // Lambda receives the message again, but is throttled.
+    expect(shop.queue.receive(1)).toHaveLength(1)
+    if (isUnreadable)
+      shop.operator.always(asks('GetQueueAttributes', 'MessageRetentionPeriod'), refused('InternalError'))
+    await forget(shop.system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+    shop.skip(5 * MINUTE)
+    return shop
+  }
+
+  it('names the queue while the message is in flight', async () => {
+    await expectRemnants(await forgetInFlight(), ['c.fifo'])
+  })
+
+  it('names nothing once the consumer has deleted the message', async () => {
+    const shop = await forgetInFlight()
+    await shop.run(HOUR)
     await expectRemnants(shop, [])
   })
 })
