@@ -571,9 +571,9 @@ export function toRenamed(
  * the redrive is interrupted, the cursor does not expire, and the CLI still lists the event.
  */
 export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
-  const { row, id, name } = to
+  const { row, id } = to
   const now = from.ledger.clock.now()
-  const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
+  const { cursor, firstCursor, paged, finished, keep = KEEP_SECONDS } = from.row ?? {}
   const runs = row?.runs ?? 0
   // The new handler may already be running this event from an earlier page. Replace the fencing token, so that this run
   // cannot commit and overwrite the copied cursor.
@@ -586,9 +586,33 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     ...omitUndefined({ finished }),
   }
 
-  const unforgotten = { key: tombstoneKey(id), set: { expires: toSeconds(now) }, expect: { forgotten: undefined } }
-  if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: NEVER_EXPIRES }), unforgotten]
+  if (row === undefined || isDone(row)) return toDeadUnderNewName(from, to, letter, place)
+  return [changeRow(to, { ...place, keep, expires: NEVER_EXPIRES }), unforgotten(id, now)]
+}
 
+/**
+ * Like `toCursorMoved`, for a replayed event that the old handler had finished before. It copies `finished`, so that
+ * the new handler does not publish the follow-up events again. `toRenamed` is too late for that, because the consumer
+ * can run the event as soon as its message is sent.
+ */
+export function toFinishedMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
+  if (to.row !== undefined && !isDone(to.row)) return [changeRow(to, { finished: true })]
+  return toDeadUnderNewName(from, to, letter, { finished: true, token: nextToken(to.row, from.ledger.clock.now()) })
+}
+
+function unforgotten(id: string, now: number): ItemChange {
+  return { key: tombstoneKey(id), set: { expires: toSeconds(now) }, expect: { forgotten: undefined } }
+}
+
+function toDeadUnderNewName(
+  from: LedgerEntry,
+  to: LedgerEntry,
+  letter: Letter | undefined,
+  carried: Item,
+): readonly ItemChange[] {
+  const { row, id, name } = to
+  const now = from.ledger.clock.now()
+  const { round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
   const set = {
     ...unsetAttributes('closed', 'movedTo', 'waits'),
     // Carry over the old handler's round. For an event from this package's first release, the round starts at the
@@ -600,14 +624,14 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     due: NEVER_DUE,
     lease: 0,
     attempts,
-    runs,
-    ...place,
+    runs: row?.runs ?? 0,
+    ...carried,
     keep,
     since: now,
     failure: `moved from ${from.name}`,
     ...omitUndefined({ event: from.event }),
   }
-  if (letter === undefined) return [changeRow(to, { ...set, expires: toSeconds(now) + keep }), unforgotten]
+  if (letter === undefined) return [changeRow(to, { ...set, expires: toSeconds(now) + keep }), unforgotten(id, now)]
   return toMessageStored({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
 }
 

@@ -9,6 +9,7 @@ import {
   toClosed,
   toCursorMoved,
   toDiscarded,
+  toFinishedMoved,
   toForgotten,
   toRedriven,
   toRenamed,
@@ -32,6 +33,7 @@ import {
   placeInHold,
   stateOf,
   turnOf,
+  wasHandled,
 } from '../format/state.ts'
 import { readHold, readPosition, readRows } from '../store/dynamo-reads.ts'
 import {
@@ -263,21 +265,37 @@ export async function moveLedgerEntry(
  *
  * Returns false if the dead letter has been resolved in the meantime, or if `forget` has erased the event.
  */
-export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
+export function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
+  const pagesOf = ({ row }: LedgerEntry): number => (cursorOf(row) === undefined ? 0 : (row?.paged?.count ?? 0))
+  return handOn(ledgerEntry, movedTo, (from, to) =>
+    pagesOf(to) < pagesOf(from) ? toCursorMoved(from, to, from.letter()) : [],
+  )
+}
+
+/** Like {@link moveCursor}, but copies the fact that the old handler had finished the event before its replay. */
+export function moveFinished(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
+  return handOn(ledgerEntry, movedTo, (from, to) =>
+    wasHandled(from.row) && !wasHandled(to.row) ? toFinishedMoved(from, to, from.letter()) : [],
+  )
+}
+
+async function handOn(
+  ledgerEntry: LedgerEntry,
+  movedTo: string,
+  plan: (from: LedgerEntry, to: LedgerEntry) => readonly ItemChange[],
+): Promise<boolean> {
   const { ledger, id } = ledgerEntry
   let isForgotten = false
   const last = await changeLedgerEntry(ledgerEntry, async (found) => {
     const { row } = found
-    if (row === undefined || isDone(row) || cursorOf(row) === undefined) return []
+    if (row === undefined || isDone(row)) return []
 
     const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const to = ledgerEntries.find(({ name }) => name === movedTo) ?? emptyLedgerEntry(ledger, { id, name: movedTo })
-    const pages = cursorOf(to.row) === undefined ? 0 : (to.row?.paged?.count ?? 0)
     const hasEnded = isDone(to.row) && stateOf(to.row) !== 'moved'
     isForgotten = forgotten
-    if (forgotten || hasEnded || pages >= (row.paged?.count ?? 0)) return []
-
-    return [changeRow(found, { changed: row.changed }), ...toCursorMoved(found, to, found.letter())]
+    const changes = forgotten || hasEnded ? [] : plan(found, to)
+    return changes.length === 0 ? [] : [changeRow(found, { changed: row.changed }), ...changes]
   })
 
   return last !== undefined && !isDone(last.row) && !isForgotten

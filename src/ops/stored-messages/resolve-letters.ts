@@ -1,11 +1,12 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../base/errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
-import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/format/state.ts'
+import { isDone, isGivenUp, nextRound, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import {
   deleteStaleLetter,
   markRedriven,
   moveCursor,
+  moveFinished,
   moveLedgerEntry,
   type RedriveMark,
   recordOperatorAction,
@@ -103,13 +104,16 @@ export function createRedrive(
 
   /**
    * If the handler works in pages, makes sure that it can resume from its saved cursor. For a renamed handler, this
-   * moves the cursor to the new name. Returns undefined if the message may be sent, or else the outcome to report.
+   * copies the cursor to the new name, and whether the event was finished before. Returns undefined if the message may
+   * be sent, or else the outcome to report.
    */
-  const keepCursor = async (found: LedgerEntry, copy?: DlqCopy): Promise<Resolution | undefined> => {
+  const keepProgress = async (found: LedgerEntry, copy?: DlqCopy): Promise<Resolution | undefined> => {
     const note = whyCannotResumePages(found, copy, as)
     if (note !== undefined) return { outcome: 'kept', note }
-    if (as === undefined || !hasCursor(found)) return undefined
-    return (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
+    if (as === undefined || isDone(found.row)) return undefined
+    if (hasCursor(found) && !(await moveCursor(found, as))) return { outcome: 'left' }
+    if (wasHandled(found.row) && !(await moveFinished(found, as))) return { outcome: 'left' }
+    return undefined
   }
 
   const prepareCopy = async (letter: DeadLetter, copy: DlqCopy): Promise<PreparedMessage | Resolution> => {
@@ -119,7 +123,7 @@ export function createRedrive(
 
     const [note] = ledgerEntries.flatMap((one) => whyCannotResumePages(one, copy, undefined) ?? [])
     if (note !== undefined) return { outcome: 'kept', note }
-    const refusal = moved && (await keepCursor(moved, copy))
+    const refusal = moved && (await keepProgress(moved, copy))
     if (refusal !== undefined) return refusal
 
     const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
@@ -153,7 +157,7 @@ export function createRedrive(
     const diedSince = hasEnded && (listed.item.state !== 'dead' || row.round !== listed.round)
     if (found === undefined || letter === undefined || diedSince) return { outcome: 'left' }
 
-    const refusal = await keepCursor(found)
+    const refusal = await keepProgress(found)
     if (refusal !== undefined) return refusal
 
     // The round normally comes from the ledger row. If that row is gone, use the time at which the message was saved in
