@@ -10,25 +10,25 @@ for (const file of ['first.test.mts', 'shop.test.mts', 'time.test.mts', 'dead-le
   await describeTestsOf(PAGE, [file])
 
 describe('the fake provider', () => {
-  async function chargesOf(request: (ctx: HandlerContext) => RequestInit): Promise<unknown[]> {
+  async function emailsOf(request: (ctx: HandlerContext) => RequestInit): Promise<unknown[]> {
     const { aws, open } = await openPage(PAGE, {}, { alwaysRetry: true })
     const provider = (await open('fake-provider.mts')).fakeProvider()
-    const charge = on('order.placed', 'charge', (_, ctx) => fetch('http://127.0.0.1', { body: '{}', ...request(ctx) }))
-    await aws.runHandler(charge, { data: {} })
-    return provider.charges()
+    const mail = on('order.placed', 'mail', (_, ctx) => fetch('http://127.0.0.1', { body: '{}', ...request(ctx) }))
+    await aws.runHandler(mail, { data: {} })
+    return provider.emails()
   }
 
-  it('charges twice for a random key', async () => {
-    expect(await chargesOf(() => ({ headers: { 'Idempotency-Key': crypto.randomUUID() } }))).toHaveLength(2)
+  it('sends two emails for a random key', async () => {
+    expect(await emailsOf(() => ({ headers: { 'Idempotency-Key': crypto.randomUUID() } }))).toHaveLength(2)
   })
 
   it('fails the test if a key is missing', async () => {
-    await expect(chargesOf(() => ({}))).rejects.toThrow('needs a key')
+    await expect(emailsOf(() => ({}))).rejects.toThrow('needs a key')
   })
 
   it('fails the test if a retry changes the body', async () => {
-    const charges = chargesOf((ctx) => ({ headers: { 'Idempotency-Key': ctx.idempotencyKey }, body: `${Date.now()}` }))
-    await expect(charges).rejects.toThrow('needs the same body')
+    const emails = emailsOf((ctx) => ({ headers: { 'Idempotency-Key': ctx.idempotencyKey }, body: `${Date.now()}` }))
+    await expect(emails).rejects.toThrow('needs the same body')
   })
 })
 
