@@ -38,7 +38,9 @@ async function open(section: string, handlers: readonly Handler[], names: Record
   }
   const expectCalm = async (): Promise<void> =>
     expect((await drill.type('status')).words).toContain('Nothing needs attention.')
-  return { ...drill, release, expectCalm, next: await drill.read(`guides/changes.md#${section}`, names) }
+  // The page prints each redrive as a dry run.
+  const next = await drill.read(`guides/changes.md#${section}`, { redrive: 'redrive --yes', ...names })
+  return { ...drill, release, expectCalm, next }
 }
 
 it('`redrive` delivers events that became dead letters because their handler was not deployed yet', async () => {

@@ -52,8 +52,8 @@ async function rollBack(seed: number, from: 'deployedAt' | 'rolledBackAt') {
   const page = await shop.read(`${PAGE}#roll-back`, {
     '2h': new Date({ deployedAt, rolledBackAt }[from]).toISOString(),
   })
-  await page.next('redrive --handler shop/-')
-  expect((await page.next('redrive --handler relay')).words).toContain('1 dead letter redriven')
+  await page.confirm('redrive --handler shop/-')
+  expect((await page.confirm('redrive --handler relay')).words).toContain('1 dead letter redriven')
   page.says('Wait three minutes')
   await shop.pass(3 * MINUTE, 1)
   await page.next('replay')
@@ -133,7 +133,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.pass(MINUTE, 1)
     const lenient = v1(z.string().default('EUR'))
     await release([lenient])
-    expect((await page.next('redrive')).words).toContain('1 dead letter redriven')
+    expect((await page.confirm('redrive')).words).toContain('1 dead letter redriven')
     await release([lenient], publishing('mail', { currency: 'USD' }))
     page.says('Handle both types until no old event is left')
     await release([lenient, v2], publishing('mail.v2'))

@@ -17,7 +17,7 @@ async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
   await shop.place('held')
   shop.fix()
   const page = await shop.read(SECTION, { 'shop/confirm': `shop/${name}` })
-  await page.next('redrive --handler shop/confirm --as')
+  await page.confirm('redrive --handler shop/confirm --as')
   await page.next('discard')
 }
 
@@ -50,7 +50,7 @@ async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap'
   const redrive = async (): Promise<void> => {
     const page = await shop.read(SECTION, { 'shop/confirm': 'worker' })
     page.says('the dead letters of all handlers with `--handler worker`')
-    expect((await page.next('redrive')).words).toContain('1 dead letter redriven')
+    expect((await page.confirm('redrive')).words).toContain('1 dead letter redriven')
     await shop.pass(15_000)
   }
   const stopOld = start('confirm')
@@ -67,7 +67,7 @@ async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap'
   await shop.pass(10_000, 12)
   await shop.perform(stopOld)
   if (mistake === 'late redrive') await redrive()
-  await page.next('redrive --handler shop/confirm --as')
+  await page.confirm('redrive --handler shop/confirm --as')
   await page.next('discard')
   shop.traffic.isOn = false
   await shop.pass(30_000)
@@ -92,7 +92,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     const shop = openShop(seed)
     await shop.start()
     shop.fix()
-    await (await shop.read(SECTION, { confirm: 'charge' })).next('redrive --handler shop/confirm --yes')
+    await (await shop.read(SECTION, { confirm: 'charge' })).confirm('redrive --handler shop/confirm')
     await waitForStatus(shop, ({ retrying, waiting, parked }) => retrying + waiting + parked > 0)
     await rename(shop, 'charge')
     expect(await shop.redriveAndFinish(['dead'])).toEqual({})
@@ -134,7 +134,7 @@ it.each([
   expect((await shop.type('status', 1)).words).toMatch(new RegExp(`${symptom}.* follow "Rename a handler"`))
 
   const page = await shop.read(SECTION)
-  await page.next('redrive --handler shop/confirm --as')
+  await page.confirm('redrive --handler shop/confirm --as')
   await page.next('discard')
   expect(await shop.finish()).toEqual({})
 })

@@ -27,8 +27,8 @@ async function rollBackConsumer(shop: Shop, again: Partial<DeployedConsumer>, me
   await shop.deploy({ consumers: { mail: { ...mail, ...again } } }, BRIEFLY)
   await shop.place('a')
   const page = await shop.read('guides/changes.md#roll-back', { 'shop/send': 'mail/send', '2h': deployedAt })
-  await page.next('redrive --handler shop/-')
-  await page.next('redrive --handler relay')
+  await page.confirm('redrive --handler shop/-')
+  await page.confirm('redrive --handler relay')
   await shop.pass(3 * MINUTE, 1)
   return page
 }

@@ -81,14 +81,24 @@ export async function openSection(type: Type, section: string, names: Readonly<R
     if (lacking.length > 0) throw new Error(`${section} lacks these flags: ${lacking.join(' ')}`)
     return type(line, code)
   }
+  const take = (start: string): string => {
+    const { lines, at } = find(start)
+    return named(lines.splice(0, at + 1).at(-1))
+  }
   return {
     /** Types the next command that begins with `start`. If it is the dry run of a harmful one, repeats it with `--yes`. */
     next: async (start: string, code?: ExitCode): Promise<Typed> => {
-      const { lines, at } = find(start)
-      const line = named(lines.splice(0, at + 1).at(-1))
+      const line = take(start)
       const [confirmed] = withYes(line)
       if (confirmed !== undefined) expect((await typeOwn(line, 'any')).code, line).not.toBe(USAGE_ERROR)
       return typeOwn(confirmed ?? line, code)
+    },
+    /** Types that command, which must be printed as a dry run, and repeats it with `--yes`. */
+    confirm: async (start: string, code?: ExitCode): Promise<Typed> => {
+      const line = take(start)
+      expect(line, section).not.toContain('--yes')
+      expect((await typeOwn(line, 'any')).code, line).not.toBe(USAGE_ERROR)
+      return typeOwn(`${line} --yes`, code)
     },
     /** Types that command as it is printed, and stays before it. */
     peek: (start: string, code?: ExitCode): Promise<Typed> => {
