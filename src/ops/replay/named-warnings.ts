@@ -103,7 +103,7 @@ async function orderWarnings(
     .filter((kind) => late[kind].length > 0)
     .map(
       (kind) =>
-        `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${listGroups(late[kind], maxGroups)}. They do not run again after the events of this list, so the handler can end with an old state. If it keeps only the latest state, replay the whole group instead, with --source and --group.`,
+        `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${listGroups(late[kind], maxGroups)}. They do not run again after the events of this list, so the handler can end with an old state. If all handlers that write its items keep only the latest state, replay the whole group to them instead, with --source and --group.`,
     )
     .concat(otherHandlers.read(maxGroups))
 }

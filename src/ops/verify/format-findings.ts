@@ -123,11 +123,11 @@ export function repairTexts(
 }
 
 export function orderWarning(groups: number): string {
-  return `In ${pluralize(groups, 'group')}, a repaired event can run after later ones. It can then overwrite a newer state, or set a timer that a later event has canceled. Check these groups when the handlers have run.`
+  return `In ${pluralize(groups, 'group')}, a repaired event can run after later ones. It can then overwrite a newer state, or set a timer that a later event has canceled. See "Later events" in the runbook.`
 }
 
 export const REPLAY_WARNING =
-  'A replay runs finished events again. It suits only handlers that keep the latest state: one that is not idempotent, such as one that charges a card, applies its change twice. Each command below is a dry run.'
+  'A replay runs finished events again. It suits only handlers that keep the latest state: one that is not idempotent, such as one that charges a card, applies its change twice. Each command below is a dry run. Change its --handler to name exactly the handlers that write the item.'
 
 /** Builds the warning for a group that a repair can reorder, with a dry-run `replay` command to restore the order. */
 export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {

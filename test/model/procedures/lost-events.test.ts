@@ -33,7 +33,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const page = await shop.read(PAGE)
     const { out } = await page.next('verify --after-seconds 0 --repair --yes', 1)
     await shop.pass(MINUTE)
-    page.says('run the `replay` command that the repair printed')
+    page.says('The `replay` command that the repair prints')
     await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --yes`)
     expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),

@@ -111,6 +111,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const handlers = [app.prepareParcel(), app.handler('order.returned', 'refund')]
     await shop.deploy({ consumers: { shipping: { handlers } } }, { orders: 4 })
     await page.next('redrive')
+    await page.next('redrive')
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 
