@@ -1,52 +1,200 @@
-import { expect, it } from 'vitest'
-import { on, permanentError } from '../../../src/consumer/index.ts'
-import { readPages } from '../../support/project/pages.ts'
-import { openDrill, UUID } from './drill.ts'
+import { describe, expect, it } from 'vitest'
+import { type Event, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
+import { MINUTE, type Service } from '../../support/setups/system.ts'
+import { openDrill } from './drill.ts'
+import { readQuoted } from './quoted.ts'
 
-/** Two charges are dead letters, and the handler is fixed. `customer-9` has cancelled since. */
-async function openHotel() {
-  const states = new Map<string | undefined, string>()
-  let isBroken = true
-  const charge = on('booked', 'charge', ({ group }) => {
-    if (isBroken) throw permanentError('a bug')
-    states.set(group, 'charged')
-  })
-  const refund = on('cancelled', 'refund', ({ group }) => void states.set(group, 'not charged'))
-  const drill = await openDrill({ shop: { handlers: [charge, refund] } })
-  for (const group of ['customer-8', 'customer-9']) await drill.write({ type: 'booked', group })
-  await drill.write({ type: 'cancelled', group: 'customer-9' })
-  await drill.run()
-  isBroken = false
-  return { drill, states }
+const quoted = await readQuoted('operate/runbook.md#later-events')
+const GUEST = 'customer-9'
+
+/** Opens a drill with the steps of "Later events". Each step reads its dry run, and then adds `--yes`. */
+async function openIncident(shop: Service) {
+  const drill = await openDrill({ shop })
+  const confirm = async (line: string): Promise<string> => {
+    const { words } = await drill.type(line)
+    await drill.type(`${line} --yes`)
+    await drill.run(MINUTE)
+    return words
+  }
+  return {
+    ...drill,
+    confirm,
+    publish: async (type: string, data: unknown, group = GUEST): Promise<string> => {
+      const id = await drill.write({ type, data, group })
+      await drill.run()
+      return id
+    },
+    show: async (): Promise<string> => (await drill.type(quoted('show'))).words,
+    discard: (ids: readonly string[], handler = 'shop/charge') =>
+      confirm(quoted('discard', { '<ids>': ids.join(' '), 'shop/charge': handler })),
+    redrive: () => confirm(quoted('redrive --source')),
+  }
 }
 
-it('a guest who has cancelled is not charged by a redrive', async () => {
-  const { drill, states } = await openHotel()
-  const first = await drill.read('operate/runbook.md#a-dead-letter-belongs-to-a-group')
-  expect((await first('redrive', 0, 'dry')).words).toMatch(
-    /! shop\/charge can run after shop\/refund .* group customer-9 of shop\. .* "Later events"/,
-  )
+/** A provider, and two handlers that call it. `charge` throws while `isBroken` is set. */
+function createHotel(refunds: 'in any case' | 'only what was charged', options: HandlerOptions = {}) {
+  /** The cents that the provider has moved, by guest. A refund is negative. */
+  const moved: Record<string, number[]> = {}
+  const balanceOf = (guest = GUEST): number => (moved[guest] ?? []).reduce((sum, cents) => sum + cents, 0)
+  const move = (guest: string, cents: number): void => {
+    moved[guest] = [...(moved[guest] ?? []), cents]
+  }
+  const charge = ({ group = '', data }: Event): void => {
+    if (hotel.isBroken) throw permanentError('a bug')
+    move(group, Number(data))
+  }
+  const refund = ({ group = '', data }: Event): void => {
+    if (refunds === 'in any case' || balanceOf(group) >= Number(data)) move(group, -Number(data))
+  }
+  const handlers = [on('booked', 'charge', charge, options), on('canceled', 'refund', refund)]
+  const hotel = { isBroken: true, moved, balanceOf, move, handlers }
+  return hotel
+}
 
-  const next = await drill.read('operate/runbook.md#later-events')
-  const { words } = await next('show')
-  expect(words).toMatch(/shop\/charge dead.* shop\/refund handled/)
-  await drill.type(`discard ${UUID.exec(words)?.[0]} --handler shop/charge --reason cancelled --yes`)
+/** The charge of 100 is a dead letter, the guest has canceled since, and the handler is fixed. */
+async function openCanceledBooking(refunds: Parameters<typeof createHotel>[0], refunded = 100) {
+  const hotel = createHotel(refunds)
+  const incident = await openIncident({ handlers: hotel.handlers })
+  const booked = await incident.publish('booked', 100)
+  await incident.publish('canceled', refunded)
+  hotel.isBroken = false
+  return { hotel, incident, booked }
+}
 
-  expect((await drill.type('redrive --handler shop --yes')).words).not.toContain('!')
-  await drill.run()
-  expect(Object.fromEntries(states)).toEqual({ 'customer-8': 'charged', 'customer-9': 'not charged' })
-  await drill.type('dead-letters')
+describe('the actual result is already right', () => {
+  it('a refund that has paid nothing ends at 0 after a discard, and another guest is still charged', async () => {
+    const { hotel, incident, booked } = await openCanceledBooking('only what was charged')
+    hotel.isBroken = true
+    await incident.publish('booked', 70, 'customer-8')
+    hotel.isBroken = false
+    const first = await incident.read('operate/runbook.md#a-dead-letter-belongs-to-a-group')
+    expect((await first('redrive', 0, 'dry')).words).toMatch(
+      /! shop\/charge can run after shop\/refund .* group customer-9 of shop\. See "Later events"/,
+    )
+
+    expect(await incident.show()).toMatch(new RegExp(`${booked}.* shop/charge dead.* shop/refund handled`))
+    expect(hotel.balanceOf()).toBe(0)
+    await incident.discard([booked])
+    expect(await incident.confirm(quoted('redrive --handler'))).not.toContain('!')
+    expect(hotel.moved).toEqual({ 'customer-8': [70] })
+    await incident.type('dead-letters')
+  })
+
+  it('control: a redrive charges that guest', async () => {
+    const { hotel, incident } = await openCanceledBooking('only what was charged')
+    await incident.redrive()
+    expect(hotel.balanceOf()).toBe(100)
+  })
 })
 
-it('after a late redrive, a replay to all handlers that write the item restores its newest value', async () => {
-  const { drill, states } = await openHotel()
-  await drill.type('redrive --group customer-9 --yes')
-  await drill.run()
-  expect(states.get('customer-9')).toBe('charged')
+describe('running some or all of the events makes the result right', () => {
+  it('a refund that has paid out ends at 0 after a redrive', async () => {
+    const { hotel, incident, booked } = await openCanceledBooking('in any case')
+    expect(await incident.show()).toMatch(new RegExp(`${booked}.* shop/charge dead.* shop/refund handled`))
+    expect(hotel.balanceOf()).toBe(-100)
+    await incident.redrive()
+    expect(hotel.moved).toEqual({ [GUEST]: [-100, 100] })
+    await incident.type('dead-letters')
+  })
 
-  const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
-  const [, recipe = ''] = /## Later events[^#]*`(replay .*?)`/.exec(runbook) ?? []
-  await drill.type(`${recipe.replace('shop/price', 'shop/charge')} --handler shop/refund --yes`)
-  await drill.run()
-  expect(states.get('customer-9')).toBe('not charged')
+  it('control: a discard of its charge loses the sum', async () => {
+    const { hotel, incident, booked } = await openCanceledBooking('in any case')
+    await incident.discard([booked])
+    expect(hotel.balanceOf()).toBe(-100)
+  })
+
+  it('one discard stops a dead and a parked charge, and the wanted one behind them runs', async () => {
+    const hotel = createHotel('only what was charged', { onDeadLetter: 'hold' })
+    const incident = await openIncident({ handlers: hotel.handlers })
+    const unwanted = [await incident.publish('booked', 100), await incident.publish('booked', 50)]
+    for (const cents of [100, 50]) await incident.publish('canceled', cents)
+    await incident.publish('booked', 30)
+    hotel.isBroken = false
+
+    expect(await incident.show()).toMatch(/shop\/charge dead.* shop\/charge parked.* shop\/charge parked/)
+    await incident.discard(unwanted)
+    await incident.redrive()
+    expect(hotel.moved).toEqual({ [GUEST]: [30] })
+    await incident.type('status')
+  })
+})
+
+it('if the handlers only set values, a replay to all that write the item restores its newest values', async () => {
+  const profile = {}
+  let isBroken = true
+  const update = ({ data }: Event): void => {
+    if (isBroken) throw permanentError('a bug')
+    Object.assign(profile, data)
+  }
+  const incident = await openIncident({ handlers: [on('updated', 'profile', update), on('moved', 'address', update)] })
+  await incident.publish('updated', { name: 'Ann', city: 'Oslo' })
+  isBroken = false
+  await incident.publish('moved', { city: 'Rome' })
+
+  await incident.redrive()
+  expect(profile).toEqual({ name: 'Ann', city: 'Oslo' })
+  await incident.confirm(`${quoted('replay')} --handler shop/address`)
+  expect(profile).toEqual({ name: 'Ann', city: 'Rome' })
+  await incident.type('dead-letters')
+})
+
+it('if only a fee is missing, a discard and a manual charge end at the fee, and the mail is still sent', async () => {
+  const hotel = createHotel('only what was charged')
+  const mails: string[] = []
+  const mail = on('canceled', 'mail', ({ type }) => {
+    if (hotel.isBroken) throw permanentError('a bug')
+    mails.push(type)
+  })
+  const incident = await openIncident({ handlers: [...hotel.handlers, mail] })
+  const booked = await incident.publish('booked', 100)
+  await incident.publish('canceled', 80)
+  hotel.isBroken = false
+
+  await incident.discard([booked])
+  await incident.redrive()
+  expect({ moved: hotel.moved, mails }).toEqual({ moved: {}, mails: ['canceled'] })
+  hotel.move(GUEST, 20)
+
+  await incident.run(60 * MINUTE)
+  expect(hotel.balanceOf()).toBe(20)
+  await incident.type('dead-letters')
+  await incident.type('verify --after-seconds 60')
+})
+
+describe('after a purge', () => {
+  /** Three bookings are lost. One guest has stayed, one has got no refund, and one has got a refund. */
+  async function openPurged() {
+    const hotel = createHotel('only what was charged')
+    hotel.isBroken = false
+    const incident = await openIncident({ handlers: hotel.handlers })
+    await incident.publish('booked', 100, 'refunded')
+    const canceled = await incident.write({ type: 'booked', data: 100, group: GUEST })
+    for (const group of ['stayed', 'refunded']) await incident.write({ type: 'booked', data: 100, group })
+    await incident.relayPending()
+    incident.queue.purge()
+    for (const group of [GUEST, 'refunded']) await incident.publish('canceled', 100, group)
+    await incident.run(MINUTE)
+
+    const next = await incident.read('operate/lost-events.md#after-a-queue-was-purged')
+    expect((await next('verify', 1)).words).toMatch(/In 2 groups, a repaired event .* See "Later events"/)
+    const repair = async (): Promise<Record<string, number>> => {
+      await next('verify', 1)
+      await incident.run(4 * MINUTE)
+      await next('verify')
+      return Object.fromEntries([GUEST, 'stayed', 'refunded'].map((guest) => [guest, hotel.balanceOf(guest)]))
+    }
+    return { incident, canceled, repair }
+  }
+
+  it('a discard before the repair leaves each guest with the right balance', async () => {
+    const { incident, canceled, repair } = await openPurged()
+    expect(await incident.show()).toMatch(new RegExp(`${canceled}.* shop/charge not started.* shop/refund handled`))
+    await incident.confirm(`${quoted('discard', { '<ids>': canceled })} --scan`)
+    expect(await repair()).toEqual({ [GUEST]: 0, stayed: 100, refunded: 100 })
+  })
+
+  it('control: the repair alone charges the guest who has canceled', async () => {
+    const { repair } = await openPurged()
+    expect(await repair()).toEqual({ [GUEST]: 100, stayed: 100, refunded: 100 })
+  })
 })

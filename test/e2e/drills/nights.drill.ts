@@ -5,11 +5,11 @@ import { json } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { shellQuote } from '../../../src/ops/format.ts'
-import { readPages } from '../../support/project/pages.ts'
 import { DAY, MINUTE } from '../../support/setups/system.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
+import { readQuoted } from './quoted.ts'
 
 it('a handler paused for three hours catches up in order after `resume`', async () => {
   const provider = createProvider()
@@ -67,9 +67,8 @@ it("`redrive` warns when later events of the dead letter's group were already ha
   await next('redrive')
   await drill.run()
   expect(prices).toEqual([1, 3, 2])
-  const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
-  const [, recipe = ''] = /## Later events[^#]*`(replay .*?)`/.exec(runbook) ?? []
-  const replay = recipe.replace('customer-9', () => shellQuote(GROUP))
+  const quoted = await readQuoted('operate/runbook.md#later-events')
+  const replay = quoted('replay', { 'customer-9': shellQuote(GROUP), 'shop/profile': 'shop/price' })
   expect((await drill.type(replay)).words).toContain('3 finished events may commit again')
   await drill.type(`${replay} --yes`)
   await drill.run()
