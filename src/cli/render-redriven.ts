@@ -19,10 +19,12 @@ export function describeVerdict(
   { done, planned, counts, kept, left, cleared, aborted, woken }: RedriveSummary,
   word: string,
   leftWord: string,
+  discarded = 0,
 ): Block {
   const parts = [
     `${lettersText(done + planned, counts)} ${word}`,
     kept > 0 && `${kept} kept`,
+    discarded > 0 && `${discarded} left under the old name`,
     left > 0 && `${left} ${leftWord}`,
     cleared !== undefined && `${pluralize(cleared, 'copy', 'copies')} of resolved ones deleted`,
     aborted && 'stopped before the end',
@@ -95,10 +97,18 @@ export function notDiscardedNotes(spared: HandlerCounts = {}, byId: boolean): re
 
 const NAMED_GROUPS = 5
 
-/** Returns the warnings about the order in which redriven events run, the worst first. */
-export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Block[] {
-  const sent = new Set(outcomes.map(({ id }) => id))
-  const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
+/**
+ * Returns the warnings about the order in which redriven events run, the worst first. `discarded` has the dead letters
+ * that `--as` has left. They block nothing, because their parked events move to the new name.
+ */
+export function orderWarnings(
+  outcomes: readonly RedriveOutcome[],
+  discarded: readonly DeadItem[] = [],
+): readonly Block[] {
+  const selected = new Set([...outcomes, ...discarded].map(({ id }) => id))
+  const heads = new Set(
+    outcomes.flatMap(({ behind }) => (behind === undefined || selected.has(behind) ? [] : [behind])),
+  )
   const stillParked = (id: string): string =>
     `! Parked events do not run before ${shellQuote(id)}. Redrive or discard that dead letter.`
 

@@ -36,6 +36,8 @@ export type ResolvedSelection = {
 export type ActionResult = ResolvedSelection & {
   readonly summary: RedriveSummary
   readonly outcomes: readonly RedriveOutcome[]
+  /** The selected dead letters that `--as` has left, because the new name has discarded their events. */
+  readonly discarded: readonly DeadItem[]
 }
 
 type Context = Pick<FoundSystem, 'system' | 'target'> & {
@@ -59,14 +61,14 @@ type ReportWording = {
 }
 
 export async function redriveReport(context: Context, acted: ActionResult): Promise<Report> {
-  const { filter, ids, cause, summary, outcomes } = acted
+  const { filter, ids, cause, summary, outcomes, discarded } = acted
   const isAll = ids === undefined && cause === undefined && Object.keys(filter).length === 0
   const handlers = outcomes.map(({ handler }) => context.options.as ?? handler)
   return report(context, acted, {
     done: 'redriven',
     left: isAll ? 'dead again' : 'not selected',
     lists: 'repeat',
-    dangers: orderWarnings(outcomes),
+    dangers: orderWarnings(outcomes, discarded),
     warnings: summary.aborted ? [] : await pauseNotes(context.system, handlers),
     next: [summary.planned > 0 && addYes(), summary.done > 0 && commandBlock('dead-letters', 'Next: ')],
   })
@@ -88,16 +90,16 @@ export function discardReport(context: Context, acted: ActionResult): Report {
 }
 
 function report({ target, options }: Context, acted: ActionResult, own: ReportWording): Report {
-  const { ids, summary, outcomes } = acted
+  const { ids, summary, outcomes, discarded } = acted
   const { done, left, dangers = [], warnings = [] } = own
   // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
   // were never read, so there is nothing to count: report 0.
-  const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
+  const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) - discarded.length : 0 }
   const hints = selectionHints(acted, own.lists)
   const tally = tallyOf(outcomes)
 
   const text = finalReport({
-    verdict: describeVerdict(counts, options.yes ? done : `would be ${done}`, left),
+    verdict: describeVerdict(counts, options.yes ? done : `would be ${done}`, left, discarded.length),
     list: [
       describeOutcomes(outcomes, done),
       describeTypes(outcomes),
@@ -115,7 +117,10 @@ function report({ target, options }: Context, acted: ActionResult, own: ReportWo
       notChecked(summary),
       notDiscardedNotes(summary.spared, ids !== undefined),
     ],
-    next: !summary.aborted && [outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`, own.next],
+    next: !summary.aborted && [
+      outcomes.length + discarded.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
+      own.next,
+    ],
   })
 
   return {
@@ -128,17 +133,23 @@ function report({ target, options }: Context, acted: ActionResult, own: ReportWo
 }
 
 /** Whether the command has reached everything that the user selected. Otherwise it exits with code 1. */
-function isComplete({ filter, ids, ambiguous, summary, outcomes }: ActionResult, target: Context['target']): boolean {
+function isComplete(
+  { filter, ids, ambiguous, summary, outcomes, discarded }: ActionResult,
+  target: Context['target'],
+): boolean {
   const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
   const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
-  return isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
+  return isWhole && summary.kept + discarded.length === 0 && !isElsewhere && ambiguous.length === 0
 }
 
-function selectionHints({ filter, ambiguous, summary, outcomes }: ActionResult, lists: MultiValueMode): Block {
+function selectionHints(
+  { filter, ambiguous, summary, outcomes, discarded }: ActionResult,
+  lists: MultiValueMode,
+): Block {
   const separator = summary.missing?.map(separatorText).find(Boolean)
   return [
     ...ambiguous.map((text) => `! ${ambiguousText(text)}`),
-    !summary.aborted && filterHints(filter, outcomes, lists),
+    !summary.aborted && filterHints(filter, [...outcomes, ...discarded], lists),
     separator && `${separator} For several, put spaces between them.`,
   ]
 }

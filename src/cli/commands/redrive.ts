@@ -8,6 +8,7 @@ import { resolveCausesToRedrive, resolveIdsToChange } from '../../ops/find/resol
 import { GROUPS_IN_WARNING, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
+import type { DeadItem } from '../../ops/stored-messages/dead-item.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import type { FoundSystem } from '../find-system.ts'
@@ -182,6 +183,7 @@ async function act(
   const { filter, ids, cause } = selected
   const { all, as, retrying, parked, reason, yes = false } = options
   const outcomes: RedriveOutcome[] = []
+  const discarded: DeadItem[] = []
   const progress = showProgress(io, cause === undefined ? 'dead letters read' : 'effects and dead letters read')
   const request = {
     select: { ...filter, ...omitUndefined({ ids, cause, all }) },
@@ -194,6 +196,7 @@ async function act(
   }
 
   const internals = {
+    onDiscarded: (item: DeadItem) => discarded.push(item),
     ...(yes && { onUncertain: warnOfRepeats(io) }),
     ...(!options.json && { maxGroups: GROUPS_IN_WARNING }),
   }
@@ -203,5 +206,5 @@ async function act(
     { systemFlags, takesParked: parked === true || ids !== undefined },
     (resumption) => actOnSelection(name, system, request, { resumption, ...internals }).finally(progress.end),
   ).catch((error: unknown) => reportPartialFailure(io, error, outcomes, done))
-  return summary && { ...selected, summary, outcomes }
+  return summary && { ...selected, summary, outcomes, discarded }
 }

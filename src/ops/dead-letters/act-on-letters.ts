@@ -28,6 +28,7 @@ import type { SkippedChecks } from '../unchecked.ts'
 import { checkStillDeclared } from './check-new-name.ts'
 import { createSelector, type Selector, type SelectorOptions } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
+import type { DiscardCheck } from './discarded-under-new-name.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
 import type { CallCheck } from './uncertain-calls.ts'
 
@@ -48,6 +49,8 @@ export type ActionRun = SelectorOptions & {
   readonly checkWaits: ReturnType<typeof createWaitCheck>
   /** Finds attempts whose external call may have succeeded. Only a redrive has it. */
   readonly calls: CallCheck | undefined
+  /** Only a redrive with `as` has it. */
+  readonly discarded: DiscardCheck | undefined
   /**
    * Reports the result for one outbox row or message, whether or not the operator selected it. One message can be a
    * dead letter for several handlers. If the operator selected some of those handlers, `items` has entries only for
@@ -181,7 +184,11 @@ function redriveAction(run: LetterRun, act: HistoryEntry): Action {
   }
 
   return {
-    resolve: async (page, onResult) => {
+    resolve: async (targets, onResult) => {
+      const discarded = (await run.discarded?.find(targets)) ?? []
+      for (const target of discarded) onResult(target, LEFT)
+
+      const page = targets.filter((target) => !discarded.includes(target))
       const places = await Promise.all(page.map(checkPlace))
       const ahead = await readCommittedPages(page, as)
       const free = page.filter(({ letter }) => refusal(letter) === undefined)

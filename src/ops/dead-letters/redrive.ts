@@ -33,6 +33,7 @@ import { type ActionRun, actOnLetters, type LetterResult, type RunTotals } from 
 import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { discardRow } from './discard-row.ts'
+import { createDiscardCheck } from './discarded-under-new-name.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
 import { createParkedCounter } from './parked-followers.ts'
 import { createCallCheck } from './uncertain-calls.ts'
@@ -70,7 +71,8 @@ type RenameOptions = {
    * configuration lists no handlers, an unknown name only causes a warning. You cannot name a handler of
    * another consumer, unless that has the same name and ledger.
    *
-   * The new name has a new `ctx.idempotencyKey`, so a call that succeeded under the old name is repeated.
+   * The new name has a new `ctx.idempotencyKey`, so a call that succeeded under the old name is repeated. If the new
+   * name has discarded an event, its dead letter stays under the old name, and `warnings` says what to do.
    */
   readonly as?: string
 }
@@ -121,6 +123,7 @@ export type RedriveSummary = WithSkippedChecks &
      * - They did not match the selection.
      * - `discard` skipped them because they may still succeed (see `spared`).
      * - They failed again during this redrive.
+     * - The handler in `as` has discarded them (see `warnings`).
      */
     readonly left: number
     /** The `done` or `planned` events, counted by handler and previous state. Absent if there are none. */
@@ -221,7 +224,9 @@ type Internals = {
   readonly resumption?: Resumption
   /** Called before a dead letter is sent whose external call may have succeeded. */
   readonly onUncertain?: (item: DeadItem) => void
-  /** How many groups a warning names. Default: all. */
+  /** Called at the end for each dead letter that was left because the handler in `as` has discarded its event. */
+  readonly onDiscarded?: (item: DeadItem) => void
+  /** How many groups or events a warning names. Default: all. */
   readonly maxGroups?: number
 }
 
@@ -230,7 +235,7 @@ export async function actOnSelection(
   action: ActionRun['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
-  { tree, onUncertain, maxGroups, resumption = createResumption() }: Internals = {},
+  { tree, onUncertain, onDiscarded, maxGroups, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
@@ -288,6 +293,7 @@ export async function actOnSelection(
     report,
     checkWaits,
     calls,
+    discarded: as === undefined ? undefined : createDiscardCheck(from, as, unchecked),
     unchecked,
     warnings,
     otherHandlers: createOtherHandlerWarnings(),
@@ -303,6 +309,11 @@ export async function actOnSelection(
     if (!dryRun) unchecked.add('whether the last requests took effect: they got no response in time')
   }
 
+  for (const item of pass.discarded?.items() ?? []) {
+    missing.delete(item.id)
+    onDiscarded?.(item)
+  }
+
   const { hidden, leftover, cleared, onlyQueued = [] } = rest
   const stillHeld = resumption.remaining().length
   if (stillHeld > 0) unchecked.add(`whether ${pluralize(stillHeld, 'held group goes', 'held groups go')} on`)
@@ -315,7 +326,12 @@ export async function actOnSelection(
       counts: taken.read(),
       spared: spared.read(),
       woken: resumption.woken() || undefined,
-      warnings: undefinedIfEmpty([...(calls?.warnings() ?? []), ...warnings, ...pass.otherHandlers.read(maxGroups)]),
+      warnings: undefinedIfEmpty([
+        ...(pass.discarded?.warnings(maxGroups) ?? []),
+        ...(calls?.warnings() ?? []),
+        ...warnings,
+        ...pass.otherHandlers.read(maxGroups),
+      ]),
       notes: undefinedIfEmpty(followers?.notes() ?? []),
       onlyQueued: undefinedIfEmpty(onlyQueued),
     }),

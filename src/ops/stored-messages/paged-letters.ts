@@ -48,7 +48,7 @@ export function whyCannotResumePages(
  * Whether the ledger identifies this event by its SQS message id. A redriven message gets a new id, so it would not
  * find its ledger row and cursor.
  */
-function hasIdOfSqs({ id, letter }: LedgerEntry, copy: DlqCopy | undefined): boolean {
+export function hasIdOfSqs({ id, letter }: LedgerEntry, copy: DlqCopy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
 

@@ -66,3 +66,40 @@ it('a dead letter stays with its handler if you rename the namesake that is not 
   expect(pay).toHaveBeenCalledTimes(2)
   expect(refund).not.toHaveBeenCalled()
 })
+
+it('`redrive --as` reports a dead letter that the new name has discarded, and its advice runs the event', async () => {
+  const options = { onDeadLetter: 'hold' } as const
+  const paid: (string | undefined)[] = []
+  const retrying = on('order.placed', 'pay', () => Promise.reject(new Error('down')), options)
+  const renamed = on('order.placed', 'charge', () => Promise.reject(permanentError('declined')), options)
+  const fixed = on('order.placed', 'pay', ({ key }) => void paid.push(key), options)
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [retrying] } })
+  const command = (...args: string[]) => runCommand([...args, ...world.where])
+  const redrive = (...flags: string[]) => command('redrive', '--handler', 'shop/charge', '--as', 'shop/pay', ...flags)
+
+  const id = await world.write({ type: 'order.placed', key: '1', group: 'g' })
+  await world.write({ type: 'order.placed', key: '2', group: 'g' })
+  await world.run()
+  world.deploy({ handlers: [renamed] })
+  await world.run(60_000)
+  await command('discard', '--handler', 'shop/pay', '--retrying', '--reason', 'renamed', '--yes')
+  world.deploy({ handlers: [fixed] })
+
+  for (const flags of [[], [id], ['--yes'], ['--yes'], [id, '--yes']]) {
+    const { code, out, err } = await redrive(...flags)
+    const text = `${out} ${err}`.replace(/\s+/g, ' ')
+    expect(code).toBe(EXIT.incomplete)
+    expect(text).toContain('; 1 left under the old name.')
+    expect(text).toContain('`replay` with --handler shop/pay --with-discarded')
+    expect(text).not.toMatch(/not selected|Nothing matches|No selected|do not run before/)
+    await world.run()
+  }
+
+  const replayed = await command('replay', id, '--handler', 'shop/pay', '--with-discarded', '--yes')
+  expect(replayed.code).toBe(EXIT.ok)
+  await world.run()
+  expect(await redrive('--yes')).toMatchObject({ code: EXIT.ok })
+  await world.run()
+  expect(paid).toEqual(['2', '1'])
+  expect(JSON.parse((await command('dead-letters', '--json')).out)).toMatchObject({ total: 0 })
+})

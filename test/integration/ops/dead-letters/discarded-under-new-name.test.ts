@@ -1,0 +1,130 @@
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../../src/base/errors.ts'
+import { discard, redrive, replay } from '../../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+const BACK = { ...ANN, select: { handler: 'c/charge' }, as: 'c/pay' }
+
+type Options = NonNullable<Parameters<typeof openWiredShop>[0]>
+
+function open({ handler, ...options }: Options = {}): WiredShop {
+  return openWiredShop({ ...options, handler: { maxAttempts: 5, ...handler } })
+}
+
+/** Renames `pay` while it retries, lets the events fail under the new name, and rolls back. */
+async function renameAndRollBack(shop: WiredShop, { discards = true } = {}): Promise<void> {
+  shop.deploy({ names: ['charge'] })
+  if (discards)
+    expect(await discard(shop.system, { ...WHY, select: { handler: 'c/pay' }, retrying: true })).toMatchObject({
+      done: 1,
+    })
+  shop.handle = () => Promise.reject(permanentError('refused'))
+  await shop.run(HOUR)
+  shop.deploy()
+  shop.fix()
+}
+
+describe.each<[string, Options]>([
+  ['a dead letter in the ledger', {}],
+  ['a dead letter that is only in the DLQ', { withoutLetters: true }],
+  ['a dead letter that holds its group', { handler: { onDeadLetter: 'hold' } }],
+])('`redrive --as` of %s', (_, options) => {
+  async function arrange(discards = true): Promise<{ shop: WiredShop; id: string }> {
+    const shop = open(options)
+    const [id] = await shop.order([1, 2, 3], 'g')
+    await renameAndRollBack(shop, { discards })
+    return { shop, id }
+  }
+
+  it('runs the event if the new name has not discarded it', async () => {
+    const { shop } = await arrange(false)
+    expect(await redrive(shop.system, BACK)).toMatchObject({ done: 3, left: 0 })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+  })
+
+  it('leaves it if the new name has discarded the event, warns, and sends the rest of its group', async () => {
+    const { shop, id } = await arrange()
+    const warnings = expect.arrayContaining([expect.stringMatching(`c/pay has discarded and would drop it: ${id}`)])
+    expect(await redrive(shop.system, { ...BACK, dryRun: true })).toMatchObject({ planned: 2, left: 1, warnings })
+    expect(await redrive(shop.system, BACK)).toMatchObject({ done: 2, kept: 0, left: 1, warnings })
+
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual([options.withoutLetters ? '1 copy' : '1 dead'])
+  })
+
+  it('does not call its id missing', async () => {
+    const { shop, id } = await arrange()
+    const { missing, warnings } = await redrive(shop.system, { ...BACK, select: { ...BACK.select, ids: [id] } })
+    expect({ missing, warning: warnings?.[0] }).toEqual({ missing: undefined, warning: expect.stringContaining(id) })
+  })
+
+  it('runs each event once and in order if you follow the advice of the dry run', async () => {
+    const { shop, id } = await arrange()
+    await replay(shop.system, { ...ANN, events: [{ id }], handlers: ['c/pay'], withDiscarded: true })
+    await shop.run(HOUR)
+    expect(await redrive(shop.system, BACK)).toMatchObject({ done: 3, left: 0 })
+
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('lists nothing once you have discarded it', async () => {
+    const { shop, id } = await arrange()
+    await redrive(shop.system, BACK)
+    await discard(shop.system, { ...WHY, select: { handler: 'c/charge', ids: [id] } })
+
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual([])
+  })
+})
+
+it('`redrive --as` leaves a parked event that the new name has discarded', async () => {
+  const shop = open({ names: ['pay', 'charge'], handler: { onDeadLetter: 'hold' } })
+  shop.handle = () => Promise.reject(permanentError('refused'))
+  const [, parked] = await shop.order([1, 2, 3], 'g')
+  await discard(shop.system, { ...WHY, select: { handler: 'c/pay', ids: [parked] } })
+  shop.fix()
+
+  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 2, warnings: [expect.stringContaining(parked)] })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1', 'pay 3'])
+  expect(await shop.listed()).toEqual(['2 parked'])
+})
+
+it('`redrive --as` runs an event whose discard has expired', async () => {
+  const shop = open()
+  await shop.order([1])
+  await renameAndRollBack(shop)
+  shop.skip(400 * DAY)
+
+  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 1 })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1'])
+})
+
+it('`redrive --as` runs a message without an id of its own, to which the discard does not apply', async () => {
+  const shop = open({ decode: (data, { messageId }) => ({ id: messageId, source: 'csv', type: 'order.placed', data }) })
+  shop.send('foreign')
+  await shop.run()
+  await renameAndRollBack(shop)
+
+  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 1 })
+  await shop.run(HOUR)
+  expect(shop.done).toHaveLength(1)
+})
+
+it('`redrive --as` warns that a replay would repeat the committed pages', async () => {
+  const shop = open()
+  await shop.order([1])
+  shop.deploy({ names: ['charge'] })
+  shop.handle = ({ ctx }) => (ctx.cursor ? Promise.reject(permanentError('refused')) : ctx.commit([], { next: 2 }))
+  await shop.run(HOUR)
+  await discard(shop.system, { ...WHY, select: { handler: 'c/pay' }, retrying: true })
+
+  const { warnings } = await redrive(shop.system, BACK)
+  expect(warnings?.[0]).toContain('A replay repeats the pages that c/charge has committed.')
+})
