@@ -165,7 +165,9 @@ export type RedriveSummary = WithSkippedChecks &
  * Sends the selected dead letters again, oldest first in each group. You can also select events that are waiting behind
  * a dead letter (`parked`). Only handlers that have not finished run again. A dead letter in the ledger stays listed as
  * `redriven` until it is handled. With `as`, the events waiting behind a dead letter move to the new handler name with
- * it. A handler that has committed pages of work resumes from its cursor, even under a new name.
+ * it. A handler that has committed pages of work resumes from its cursor, even under a new name. Outbox rows that a
+ * destination had rejected can swap if their group gets a new event before the next sweep, or if the first of them
+ * fails again.
  *
  * Parked events run right after their own dead letter, so they can overtake a dead letter of another handler. Read
  * `warnings` and each outcome's `overtaken` in a dry run first.
