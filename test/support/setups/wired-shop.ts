@@ -45,6 +45,8 @@ type Options = Deployment & {
   readonly consumers?: readonly string[]
   readonly fifo?: boolean
   readonly visibilitySeconds?: number
+  /** The timeout of the functions. Default: a minute. */
+  readonly timeoutMs?: number
   /** Without it, each random number is 0.5. */
   readonly seed?: number
   readonly fakeDynamo?: FakeDynamoOptions
@@ -77,6 +79,7 @@ export function openWiredShop({
   consumers: names = ['c'],
   fifo = true,
   visibilitySeconds = 1800,
+  timeoutMs = MINUTE,
   seed,
   fakeDynamo,
   ...firstDeployment
@@ -95,7 +98,7 @@ export function openWiredShop({
   const log = (message: string, fields = {}): void => void logs.push({ message, ...fields })
   const common = { clock, logger: { info: log, warn: log, error: log } }
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable, clock })
-  const context = { getRemainingTimeInMillis: () => MINUTE }
+  const context = { getRemainingTimeInMillis: () => timeoutMs }
 
   const parts = names.map((name) => {
     const create = (queueName: string, retention = 1_209_600) =>

@@ -86,6 +86,24 @@ describe('deciding whether to run a handler for an event', () => {
     })
   })
 
+  it.each([
+    ['running', 2, 'lapsed'],
+    ['alone', 3, 'crashed'],
+  ] as const)(
+    'lets a crashed `%s` event be dead-lettered as soon as its lease has expired',
+    (status, attempts, takenOver) => {
+      const crashed = entry({ status, lease: NOW, attempts: 2 })
+      const early = request({ early: true })
+      expect(decideClaim(crashed, request(), NOW).status).toBe(status === 'alone' ? 'deferred' : 'suspect')
+      expect(decideClaim(crashed, early, NOW - 1)).toEqual({ status: 'deferred', until: NOW })
+      expect(decideClaim(crashed, early, NOW)).toEqual({
+        status: 'free',
+        state: { status: 'running', attempts, round: LIFE, runs: 2 },
+        takenOver,
+      })
+    },
+  )
+
   it("measures the backoff after a crash from the lease's expiry time", () => {
     const lapsed = entry({ status: 'alone', lease: NOW })
     expect(decideClaim(lapsed, request({ alone: true }), NOW)).toEqual({ status: 'deferred', until: NOW + 5000 })
