@@ -106,9 +106,10 @@ describe('a backlog of one group near the end of the retention period', () => {
 
   it('loses none of the 99 events behind a long job in pages, and a redrive continues that job', async () => {
     const shop = await openBacklog(100, 13.98)
-    shop.handle = (run) => run.event.key === '1' && commitPage(shop, run, 5000, 2000)
+    shop.handle = (run) => (run.event.key === '1' ? commitPage(shop, run, 5000, 2000) : shop.skip(500))
 
-    await shop.run(DAY)
+    // Each batch runs in a new process, which knows nothing of earlier slow calls.
+    while (await shop.deliver()) shop.deploy()
     const pages = shop.runs.filter((run) => run === 'pay 1').length
     const handled = shop.done.filter((run) => run !== 'pay 1')
     expect(handled).toEqual(
