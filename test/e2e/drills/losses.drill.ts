@@ -1,3 +1,4 @@
+import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
 import { createRecorder, HOUR, LATER } from '../../support/setups/lossy-system.ts'
@@ -148,6 +149,38 @@ it('`verify` resends the events that expired from SQS while the consumer was dow
   expect(runs).toHaveLength(14)
   await drill.repair(ids.slice(0, 2), ['pay 0', 'pay 1'])
   await drill.expectOk()
+})
+
+it.each([
+  ['a repair runs no old event again once the consumer can record its handlers', { isGranted: true, again: [] }],
+  ['control: a repair runs an old event again while it cannot', { isGranted: false, again: ['pay old'] }],
+])('%s', async (_, { isGranted, again }) => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('pay')], runs)
+  const { dynamo } = drill.system
+  const { tableName: TableName } = drill.ledger
+  const send = async (command: unknown, options?: object): Promise<unknown> => {
+    if (command instanceof UpdateItemCommand && command.input.Key?.['pk']?.S === 'manifests')
+      throw Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
+    return dynamo.send(command as never, options)
+  }
+  drill.deploy({ client: Object.assign(Object.create(dynamo), { send }) })
+  await drill.send('old')
+  await drill.run(MINUTE)
+  expect(JSON.stringify(drill.logs)).toContain('the list of handlers was not stored')
+
+  // The DynamoDB emulator does not apply TTL. The outbox keeps its row, as with a long `keepRelayed`.
+  drill.skip(31 * DAY)
+  for (const { pk, sk, expires } of await drill.scan(TableName))
+    if (Number(expires?.N) * 1000 < drill.clock.now())
+      await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } as never }))
+  if (isGranted) drill.deploy()
+  await drill.send('new')
+  await drill.run(MINUTE)
+
+  await drill.type('verify --repair --yes', again.length)
+  await drill.run(MINUTE)
+  expect(runs).toEqual(['pay old', 'pay new', ...again])
 })
 
 it('`verify --accept` acknowledges an event as lost after its handler was removed on purpose', async () => {

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
 import { expectOnlyLate, FEW_SEEDS, idOf, NAMES, placeInGroup, untilSent } from './harness/incidents.ts'
-import { HOUR, MINUTE, openShop, type Shop } from './harness/shop.ts'
+import { DAY, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import type { Order } from './harness/stack.ts'
 
 const PAGE = 'operate/lost-events.md'
+const [SEED = 1] = SEEDS
 
 /** Purges a consumer's queue while it has the order `lost`. The order `next` of the same group then runs. */
 async function purge(shop: Shop, consumer: string): Promise<readonly string[]> {
@@ -38,6 +41,39 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),
       twice: ['prepare-parcel lost', 'prepare-parcel next'],
+    })
+  })
+
+  it.each([
+    ['leaves the charges alone if it names only the other handler', 'shop/confirm', []],
+    ['control: repeats the charges if it is pasted', undefined, ['charge lost', 'charge next']],
+  ])('the replay that a repair prints %s', async (_, handler, charges) => {
+    const shop = openShop(seed)
+    shop.traffic.isOn = false
+    await purge(shop, 'shop')
+    const page = await shop.read(PAGE)
+    const { out } = await page.next('verify --after-seconds 0 --repair --yes', 1)
+    await shop.pass(MINUTE)
+    page.says('name exactly the handlers that write the item')
+    const [printed = ''] = /replay .*--group own.*/.exec(out.replaceAll('\\\n', '')) ?? []
+    await shop.type(`${handler ? printed.replace(/--handler .*(?= --from)/, `--handler ${handler}`) : printed} --yes`)
+    const { twice = [] } = await shop.redriveAndFinish()
+    expect(twice.toSorted()).toEqual([...charges, 'confirm lost', 'confirm next'])
+  })
+
+  it.each([
+    ['verify --after-seconds 0 --repair --yes', 1],
+    ['replay --missing', 0],
+  ])('a lost event that is discarded for one handler runs only in the other after %s', async (command, code) => {
+    const shop = openShop(seed)
+    shop.traffic.isOn = false
+    await purge(shop, 'shop')
+    const order = await shop.read(`${PAGE}#repaired-events-arrive-out-of-order`)
+    await order.type(`discard ${idOf(shop, 'lost')} --handler shop/charge --unfinished --reason canceled --scan --yes`)
+    await (await shop.read(PAGE, NAMES)).next(command, code)
+    expect(await shop.redriveAndFinish()).toEqual({
+      late: ['confirm lost'],
+      never: ['charge lost', 'prepare-parcel lost'],
     })
   })
 
@@ -123,3 +159,64 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
       if (group !== undefined) expect(own.at(-1)?.n).toBe(Math.max(...own.map(({ n }) => n)))
   })
 })
+
+describe('two days after a purge, an event whose handler had paid and then thrown', () => {
+  async function openPaidAndPurged() {
+    const shop = openShop(SEED, (app) => {
+      const pay = on(
+        'order.placed',
+        'charge',
+        ({ data }) => {
+          shop.record.note('charge', data as Order)
+          if (app.failing.has('after the call')) throw new Error('a bug')
+        },
+        { backoff: { firstSeconds: 300 } },
+      )
+      return { consumers: { shop: { handlers: [pay] }, shipping: undefined } }
+    })
+    shop.traffic.isOn = false
+    shop.owes['order.placed'] = ['charge']
+    shop.app.failing.add('after the call')
+    await placeInGroup(shop, 'paid')
+    shop.queuesOf('shop').queue.purge()
+    await shop.pass(2 * DAY)
+    shop.fix()
+    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
+    expect((await page.next('verify', 1)).words).toContain(idOf(shop, 'paid'))
+    return { shop, page }
+  }
+
+  it('is paid once if you check its earlier attempts', async () => {
+    const { shop, page } = await openPaidAndPurged()
+    const id = idOf(shop, 'paid')
+    page.says('[Check what the earlier attempts did](runbook.md#a-call-may-have-succeeded)')
+    expect((await page.type(`show ${id}`, 'any')).words).toContain('a bug')
+    const call = await shop.read('operate/runbook.md#a-call-may-have-succeeded')
+    await call.type(`discard ${id} --handler shop/charge --retrying --reason paid --yes`)
+    await page.next('verify')
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('control: is paid again by the repair alone', async () => {
+    const { shop, page } = await openPaidAndPurged()
+    await page.next('verify', 1)
+    expect(await shop.finish()).toEqual({ twice: ['charge paid'] })
+  })
+})
+
+it.each([
+  { keepRelayedDays: 20, unaccounted: 1 },
+  { keepRelayedDays: 7, unaccounted: 0 },
+])(
+  'with a `keepRelayed` of $keepRelayedDays days, `verify` finds $unaccounted of one message that has expired in SQS',
+  async ({ keepRelayedDays, unaccounted }) => {
+    const shop = openShop(SEED, () => ({ keepRelayedDays, consumers: { shipping: undefined } }))
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { shop: { isEnabled: false } } })
+    await placeInGroup(shop, 'expired')
+    await shop.pass(14 * DAY + HOUR)
+    shop.expire()
+    expect(shop.messagesIn(shop.queuesOf('shop').queue.name)).toBe(0)
+    expect(await shop.json('verify')).toMatchObject({ unaccounted })
+  },
+)

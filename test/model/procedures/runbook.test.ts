@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
+import { createPublisher } from '../../../src/relay/index.ts'
 import { expectOnlyLate, FEW_SEEDS, idOf, NAMES, placeInGroup } from './harness/incidents.ts'
-import { eventOf, HOUR, MINUTE, openShop } from './harness/shop.ts'
+import { eventOf, HOUR, MINUTE, openShop, SEEDS } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 const RUNBOOK = 'operate/runbook.md'
+const [SEED = 1] = SEEDS
 
 describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
   it('a redrive keeps the order only in a held group, and a discard drops only its own event', async () => {
@@ -128,5 +130,60 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     expect(shop.record.compare().never).not.toContain('charge waiting')
     await shop.deploy({ hasRelay: true }, { orders: 2 })
     expect(await shop.redriveAndFinish()).toEqual({})
+  })
+})
+
+describe('an event that the consumer has handled, and another destination has rejected', () => {
+  /** The destination rejects the order `old`, and then takes `new` of the same group. Its limit is raised afterwards. */
+  async function openRejected() {
+    const received: string[] = []
+    let isStrict = true
+    const to = createPublisher({
+      name: 'partner',
+      send: async ({ body }) => {
+        const { name } = JSON.parse(body).data as Order
+        if (isStrict && name === 'old') return { status: 'refused', reason: 'The message must be shorter' }
+        received.push(name)
+        return { status: 'accepted' }
+      },
+    })
+    const shop = openShop(SEED, () => ({ routes: () => [{ type: 'order.placed', to }] }))
+    shop.traffic.isOn = false
+    await placeInGroup(shop, 'old', 'new')
+    isStrict = false
+    const page = await shop.read(`${RUNBOOK}#newdeadrows-deadrows`, { 'shop order/17': idOf(shop, 'old') })
+    await page.next('dead-letters', 1)
+    return { shop, page, received, id: idOf(shop, 'old') }
+  }
+
+  it.each([
+    ['is charged once after a discard', false, {}],
+    ['control: is charged again by a new event', true, { twice: expect.arrayContaining(['charge old']) }],
+  ])('%s', async (_, writesAgain, audit) => {
+    const { shop, page, id } = await openRejected()
+    page.says('write one only if no destination has accepted the old one')
+    expect((await page.next('show', 'any')).words).toMatch(/(?<!not )accepted by/)
+    await page.type(`discard ${id} --reason rejected --yes`)
+    if (writesAgain)
+      await shop.perform(() => shop.publish(eventOf('order.placed', { name: 'old', n: 3, group: 'own' })))
+    expect(await shop.finish()).toEqual(audit)
+  })
+
+  it('leaves the newer state there if you follow "Later events"', async () => {
+    const { shop, page, received, id } = await openRejected()
+    expect((await page.next('redrive')).words).toContain('Later events')
+    page.says('discard with `--handler relay` and without `--unfinished`')
+    expect((await page.type('show shop --group own', 'any')).words).toContain(idOf(shop, 'new'))
+    await page.type(`discard ${id} --handler relay --reason outdated --yes`)
+    await page.next('redrive')
+    expect(await shop.finish()).toEqual({})
+    expect(received.at(-1)).toBe('new')
+  })
+
+  it('control: restores the older state there if you only redrive', async () => {
+    const { shop, page, received } = await openRejected()
+    await page.next('redrive --handler relay --failure "must be shorter" --yes')
+    expect(await shop.finish()).toEqual({})
+    expect(received.at(-1)).toBe('old')
   })
 })
