@@ -29,6 +29,7 @@ import {
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { isRejected, notAcceptedBy } from '../wiring/rejections.ts'
+import { noteSkippedConsumers } from '../wiring/skipped-consumers.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
 
@@ -113,6 +114,7 @@ export async function listDeadLetters(system: OutboxSystem, given: DeadLetterOpt
     unchecked,
     onProgress: onEffects,
   })
+  await noteSkippedConsumers(checked, select, unchecked)
 
   const wants = (item: DeadItem): boolean => {
     seen += 1

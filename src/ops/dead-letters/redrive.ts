@@ -29,6 +29,7 @@ import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
+import { noteSkippedConsumers } from '../wiring/skipped-consumers.ts'
 import { type ActionRun, actOnLetters, type LetterResult, type RunTotals } from './act-on-letters.ts'
 import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
@@ -257,6 +258,7 @@ export async function actOnSelection(
   }
   const reading = { ...omitUndefined({ signal }), unchecked, onProgress: onEffects }
   const select: ExpandedSelection = tree ? { ...typed, tree } : await readPastedSelection(system, typed, reading)
+  await noteSkippedConsumers(system, select, unchecked)
 
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const taken = createCounts()
