@@ -163,8 +163,18 @@ export function describeEarlyEnd({ signal }: Io, error: unknown): string {
 
 /**
  * Returns the operator name to record with a change: `--by`, or else `DYNAMODB_OUTBOX_BY`, or else the local user name.
+ * An empty value counts as unset.
  */
 export function operatorName(by: string | undefined, { env }: Io): string {
-  const name = by ?? env['DYNAMODB_OUTBOX_BY'] ?? userInfo().username
+  const name = by || env['DYNAMODB_OUTBOX_BY'] || localUserName()
   return name.replace(/[^ -~]/g, '?').slice(0, 64) || 'unknown'
+}
+
+/** Empty if the user has no entry in `/etc/passwd`, as in a container that runs under an arbitrary user id. */
+function localUserName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    return ''
+  }
 }
