@@ -10,7 +10,11 @@ import { createRequestLimits, type RequestLimits } from './request-limits.ts'
 const REQUEST_MS = 30_000
 
 type Access = { readonly profile?: string; readonly credentials?: Credentials }
-type Network = { readonly env: Io['env']; readonly watchers: readonly ((agent: Agent) => void)[] }
+type Network = {
+  readonly env: Io['env']
+  readonly warn?: (warning: string) => void
+  readonly watchers: readonly ((agent: Agent) => void)[]
+}
 type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
 
 /**
@@ -26,7 +30,12 @@ let command: Network & { readonly access: Access; readonly limits?: RequestLimit
 /** Sets the proxy, the credentials and the time limits for the clients of a command. It makes no request. */
 export function beginCommand(io: Io, profile: string | undefined): RequestLimits {
   const limits = createRequestLimits(io.signal)
-  const network = { env: io.env, watchers: [createClockCheck(io), limits.watch] }
+  const said = new Set<string>()
+  const warn = (warning: string): void => {
+    if (!said.has(warning)) io.err(`${warning}\n`)
+    said.add(warning)
+  }
+  const network = { env: io.env, warn, watchers: [createClockCheck(io), limits.watch] }
   const load = createCredentials(io, profile, connections(network))
   const credentials: Credentials = (caller) => limits.awaitCredentials(load(caller))
   command = { ...network, limits, access: { credentials, ...omitUndefined({ profile }) } }
@@ -53,8 +62,8 @@ export function cliClientConfig(): Access & Connections {
  * Creates the SDK's request handler. Only `https:` requests use the proxy. AWS endpoints use HTTPS, so an `http:`
  * endpoint is taken to be an emulator.
  */
-function connections({ env, watchers }: Network): Connections {
-  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env))
+function connections({ env, warn, watchers }: Network): Connections {
+  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env, undefined, warn))
   for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) for (const watch of watchers) watch(agent)
   return { requestHandler }
 }

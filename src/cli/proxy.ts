@@ -12,12 +12,19 @@ import { usageError } from './io.ts'
  */
 const CONNECT_MS = 10_000
 
+/** It does not repeat the value, which may contain a password. */
+const INVALID_URL =
+  'is not a valid URL such as http://user:password@proxy:3128. Percent-encode special characters of the user name and password, such as # as %23.'
+
+type Warn = (warning: string) => void
+
 /**
  * Returns the proxy URL for a host, using `HTTPS_PROXY` and `NO_PROXY` as curl and the AWS CLI do. Returns undefined if
- * the connection should be direct.
+ * the connection should be direct. If that is because the URL is invalid, it calls `warn`.
  */
-export function proxyFor(host: string, port: number, env: Environment): URL | undefined {
-  const address = (env['https_proxy'] || env['HTTPS_PROXY'] || '').trim()
+export function proxyFor(host: string, port: number, env: Environment, warn?: Warn): URL | undefined {
+  const variable = env['https_proxy'] ? 'https_proxy' : 'HTTPS_PROXY'
+  const address = (env[variable] ?? '').trim()
   const exceptions = (env['no_proxy'] || env['NO_PROXY'] || '').toLowerCase().split(/[\s,]+/)
   const isException = (entry: string): boolean => {
     const domain = entry.replace(/^\*?\./, '').replace(/[[\]]/g, '')
@@ -27,20 +34,27 @@ export function proxyFor(host: string, port: number, env: Environment): URL | un
   if (address === '' || exceptions.some(isException)) return undefined
 
   const url = URL.parse(address.includes('://') ? address : `http://${address}`)
-  // If `HTTPS_PROXY` has an unsupported protocol such as SOCKS, assume that it is meant for other programs, and connect
-  // directly.
-  return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
+  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
+
+  // A SOCKS proxy is taken to be meant for other programs.
+  if (!url?.protocol.startsWith('socks')) warn?.(`! The proxy is not used, because ${variable} ${INVALID_URL}`)
+  return undefined
 }
 
 /** Creates an HTTPS agent that tunnels through the proxy with CONNECT. TLS still terminates at the target host. */
-export function createProxyAgent(options: https.AgentOptions, env: Environment, connectMs = CONNECT_MS): https.Agent {
+export function createProxyAgent(
+  options: https.AgentOptions,
+  env: Environment,
+  connectMs = CONNECT_MS,
+  warn?: Warn,
+): https.Agent {
   const agent = new https.Agent(options)
   const connect = agent.createConnection.bind(agent)
 
   agent.createConnection = (target, done) => {
     const host = target.host ?? ''
     const port = Number(target.port)
-    const proxy = proxyFor(host, port, env)
+    const proxy = proxyFor(host, port, env, warn)
     if (proxy === undefined) return connect(target, done)
 
     openTunnel(proxy, `${host.includes(':') ? `[${host}]` : host}:${port}`, connectMs)
@@ -65,8 +79,13 @@ function openTunnel(proxy: URL, authority: string, timeout: number): Promise<Dup
   return new Promise((resolve, reject) => {
     // Print only the proxy's host, because its URL may contain a password. Setting `code` lets the SDK retry network
     // errors.
-    const fail = (what: string, code?: string): void =>
-      reject(Object.assign(usageError(`The proxy ${proxy.host} ${what}. Check HTTPS_PROXY and NO_PROXY.`), { code }))
+    const fail = (what: string, code?: string): void => {
+      // An unescaped `/`, `?` or `#` ends the host early. The supposed host is then the start of the credentials.
+      const text = (proxy.pathname + proxy.search + proxy.hash).includes('@')
+        ? `HTTPS_PROXY ${INVALID_URL}`
+        : `The proxy ${proxy.host} ${what}. Check HTTPS_PROXY and NO_PROXY.`
+      reject(Object.assign(usageError(text), { code }))
+    }
 
     const request = (proxy.protocol === 'https:' ? https : http)
       .request(proxy.origin, {

@@ -137,6 +137,36 @@ describe('HTTPS_PROXY', () => {
     expect(err).not.toContain('SECRET')
   })
 
+  it.each([
+    ['HTTPS_PROXY', 'http://ann:SECRET#1@127.0.0.1:9'],
+    ['HTTPS_PROXY', 'ann:SECRET@127.0.0.1:99999'],
+    ['HTTPS_PROXY', '"http://ann:SECRET@127.0.0.1:9"'],
+    ['https_proxy', 'htp://ann:SECRET@127.0.0.1:9'],
+  ])('is bypassed with one warning if %s is %s', async (variable, address) => {
+    const aws = await startAws('https')
+    const direct = await aws.status([], {})
+    const { code, out, err } = await aws.status([], { [variable]: address })
+    expect(code).toBe(direct.code)
+    expect(err.match(/The proxy is not used, because \w+/g)).toEqual([`The proxy is not used, because ${variable}`])
+    expect(out + err).not.toMatch(/SECRET|ann:/)
+    expect((await aws.status([], { [variable]: address, NO_PROXY: '127.0.0.1' })).err).toBe(direct.err)
+  })
+
+  it('causes no warning if it is valid, or names a SOCKS proxy', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    for (const scheme of ['http', 'socks5h'])
+      expect((await aws.status([], { HTTPS_PROXY: `${scheme}://${proxy.address}` })).err).toBe('')
+  })
+
+  it.each(['/', '?', '#'])('does not print credentials that a %s has turned into the host', async (character) => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const [, login = ''] = proxy.address.split('@')
+    const { code, err } = await aws.status([], { HTTPS_PROXY: `http://${login}${character}x@127.0.0.1:9` })
+    expect(code).toBe(2)
+    expect(err).toMatch(/^error: HTTPS_PROXY is not a valid URL.* Percent-encode/)
+    expect(err).not.toContain(login)
+  })
+
   it('does not disable TLS certificate verification', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const agent = createProxyAgent({}, { HTTPS_PROXY: proxy.address })
