@@ -81,15 +81,15 @@ async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io)
 const LOCAL = { accessKeyId: 'local', secretAccessKey: 'local' }
 
 async function connect(options: Options, io: Io): Promise<DynamoDBClient> {
-  const { endpoint: named, region, yes } = options
+  const { region, yes } = options
   const { env } = io
-  const endpoint = named ?? env['AWS_ENDPOINT_URL_DYNAMODB'] ?? env['AWS_ENDPOINT_URL']
+  const endpoint = endpointOf(options, env)
   if (endpoint !== undefined && isLoopback(endpoint)) {
     const credentials = env['AWS_ACCESS_KEY_ID'] ? undefined : LOCAL
     return new DynamoDBClient({
       ...cliClientConfig(),
       endpoint,
-      region: region ?? env['AWS_REGION'] ?? 'us-east-1',
+      region: region ?? (env['AWS_REGION'] || 'us-east-1'),
       ...omitUndefined({ credentials }),
     })
   }
@@ -105,9 +105,26 @@ async function connect(options: Options, io: Io): Promise<DynamoDBClient> {
   })
 }
 
-/** Whether an endpoint is on this machine. Throws a usage error if it is not a URL. */
+/**
+ * Returns the endpoint from the flag or the variables. Throws a usage error if it is not a URL with a host. An empty
+ * one does not count as unset, because a script that meant an emulator would then create tables in AWS.
+ */
+function endpointOf(options: Options, env: Io['env']): string | undefined {
+  const { AWS_ENDPOINT_URL_DYNAMODB, AWS_ENDPOINT_URL } = env
+  const settings = omitUndefined({ '--endpoint': options.endpoint, AWS_ENDPOINT_URL_DYNAMODB, AWS_ENDPOINT_URL })
+  const [[setting, endpoint] = []] = Object.entries(settings)
+  // `localhost:8000` parses too, as a URL with the scheme `localhost:`.
+  if (endpoint === undefined || URL.parse(endpoint)?.hostname) return endpoint
+
+  throw usageError(
+    endpoint === ''
+      ? `${setting} is empty. Set it to a URL such as http://127.0.0.1:8000, or remove it.`
+      : `${setting} must be a URL that begins with http:// or https://, such as http://127.0.0.1:8000.`,
+  )
+}
+
+/** Whether an endpoint is on this machine. */
 function isLoopback(endpoint: string): boolean {
-  if (!URL.canParse(endpoint)) throw usageError('--endpoint must be a URL such as http://127.0.0.1:8000.')
   const { hostname } = new URL(endpoint)
   return /^(127(\.\d+){3}|localhost|.+\.localhost|\[::1\])$/.test(hostname)
 }

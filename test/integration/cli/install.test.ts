@@ -1,5 +1,5 @@
 import { CreateTableCommand, DescribeTableCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
@@ -45,4 +45,28 @@ it("`install` fails if the ledger table's GSI does not project all required attr
     code: EXIT.refused,
     err: expect.stringContaining('Delete that index'),
   })
+})
+
+it.each([
+  ['--endpoint', 'localhost:8000', 'must be a URL that begins with http://'],
+  ['--endpoint', '127.0.0.1:8000', 'must be a URL that begins with http://'],
+  ['--endpoint', '', 'is empty'],
+  ['AWS_ENDPOINT_URL_DYNAMODB', 'localhost:8000', 'must be a URL that begins with http://'],
+  ['AWS_ENDPOINT_URL_DYNAMODB', '', 'is empty'],
+  ['AWS_ENDPOINT_URL', 'here', 'must be a URL that begins with http://'],
+  ['AWS_ENDPOINT_URL', '', 'is empty'],
+])('`install` names the cause if %s is "%s"', async (setting, value, cause) => {
+  // If the command took the endpoint for unset, the SDK would use this one instead of AWS.
+  vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', endpoint)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const argv = ['install', '--no-outbox-table', '--ledger-table', tableName('ledger')]
+  const run = (url: string, ...flags: string[]) =>
+    setting === '--endpoint'
+      ? runCommand([...argv, ...flags, setting, url])
+      : runCommand([...argv, ...flags], { [setting]: url, AWS_REGION: '' })
+
+  const refusal = { code: EXIT.refused, err: expect.stringContaining(`error: ${setting} ${cause}`) }
+  expect(await run(value)).toMatchObject(refusal)
+  expect(await run(value, '--yes')).toMatchObject(refusal)
+  expect(await run(endpoint)).toMatchObject({ code: EXIT.ok })
 })
