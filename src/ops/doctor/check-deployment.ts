@@ -169,13 +169,26 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
       resource,
       wrong: `runs on ${runtime}, which AWS no longer patches`,
       effect: 'It gets no security fixes, and later AWS blocks updates of the function.',
-      property: 'runtime: Runtime.NODEJS_24_X of the function',
-      ...shellFix(
-        `aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
-        'test its code on Node.js 24, then',
-      ),
+      ...runtimeFix(name, now),
     },
   ]
+}
+
+/** Once Node.js 24 is deprecated too, this release cannot know which runtimes are still patched. */
+function runtimeFix(name: string, now: number): Pick<Finding, 'property' | 'command' | 'shell'> {
+  if (now >= (DEPRECATED['nodejs24.x'] ?? 0))
+    return {
+      property: 'runtime of the function',
+      command: `test its code on a Node.js runtime that AWS still patches, then deploy it with that one. If this package has created the function, upgrade the package, and ${DEPLOY_AGAIN}`,
+    }
+
+  return {
+    property: 'runtime: Runtime.NODEJS_24_X of the function',
+    ...shellFix(
+      `aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
+      'test its code on Node.js 24, then',
+    ),
+  }
 }
 
 function checkSweeps({ names, outboxTable, sweptAt, now }: Deployment): readonly Finding[] {

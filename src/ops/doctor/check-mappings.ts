@@ -44,7 +44,7 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
     ...commonSettings(current, ONLY_SWEEPER, SKIPS),
     {
       isRight: retries >= 0 && retries <= 100,
-      wrong: 'retries a failing batch without a limit',
+      wrong: `retries a failing batch ${retries < 0 ? 'without a limit' : `up to ${retries} times`}`,
       effect: BLOCKED,
       property: 'retryAttempts',
       change: { MaximumRetryAttempts: RETRIES },

@@ -139,6 +139,21 @@ describe('the `doctor` command', () => {
     expect(finding?.command).toMatch(/^a table with replicas cannot turn off/)
   })
 
+  it.each(['nodejs22.x', 'nodejs24.x'])('does not advise Node.js 24 for %s once that is deprecated too', (runtime) => {
+    const at = (now: number, runtime: string) => {
+      const relay = { ...fn('relay', { OUTBOX_TABLE: 'orders' }), runtime }
+      const findings = checkDeployment({ ...sound, relay, now, sweptAt: now })
+      return findings.filter(({ resource }) => resource === 'relay (relay)')
+    }
+    const [april, may] = [Date.UTC(2028, 3, 1), Date.UTC(2028, 4, 1)]
+    expect(at(april, 'nodejs22.x')).toMatchObject([{ shell: expect.stringMatching(/--runtime nodejs24\.x$/) }])
+
+    const [finding] = at(may, runtime)
+    expect(finding?.command).toContain('a Node.js runtime that AWS still patches')
+    expect(`${finding?.property} ${finding?.command} ${finding?.shell}`).not.toContain('24')
+    expect(at(may, 'nodejs26.x')).toEqual([])
+  })
+
   const findingOf = (drift: Partial<Deployment>) => {
     const [finding, ...others] = checkDeployment({ ...sound, ...drift })
     expect(others).toEqual([])
@@ -244,6 +259,7 @@ describe('the `doctor` command', () => {
     ['been disabled', { state: 'Disabled' }, /is disabled/, { Enabled: true }],
     ['no ReportBatchItemFailures', { reportsFailures: false }, /partial batch failures/, RESPONSES],
     ['unlimited retries', { retries: -1 }, /without a limit/, RETRIES],
+    ['too many retries', { retries: 200 }, /retries a failing batch up to 200 times$/, RETRIES],
     ['no maximum record age', { maxAgeSeconds: -1 }, /age limit/, AGE],
     ['no BisectBatchOnFunctionError', { bisects: false }, /does not split/, { BisectBatchOnFunctionError: true }],
     ['no filter', { filters: [] }, /no filter/, FILTER],
