@@ -86,7 +86,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   if (byName !== undefined && options.system !== undefined)
     io.err('--system is ignored, because --outbox-table or --consumer names the resources.\n')
   const wanted = options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM']
-  const whole = byName?.entry ?? (await discover(new SSMClient({ ...cliClientConfig(), ...region }), wanted))
+  const setting = options.system === undefined ? 'DYNAMODB_OUTBOX_SYSTEM' : '--system'
+  const whole = byName?.entry ?? (await discover(new SSMClient({ ...cliClientConfig(), ...region }), wanted, setting))
 
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
@@ -212,8 +213,9 @@ function consumerIn(env: Io['env']): readonly string[] {
  * Selects a deployed outbox by `wanted`, the value of `--system`. That value can be the outbox's name, or the name of
  * an SSM parameter that describes the outbox or one of its consumers. If neither matches, it can name the stack in
  * which the outbox is nested. Without a value, every outbox matches. Throws a usage error unless exactly one does.
+ * `setting` is the flag or variable that the value came from.
  */
-async function discover(ssm: SSMClient, wanted: string | undefined): Promise<DeployedOutbox> {
+async function discover(ssm: SSMClient, wanted: string | undefined, setting: string): Promise<DeployedOutbox> {
   const parameters = await readSystemParameters(ssm)
   const entries = readDeployedOutboxes(parameters)
   const [own] = readDeployedOutboxes(parameters.filter(({ name }) => name === wanted))
@@ -224,6 +226,8 @@ async function discover(ssm: SSMClient, wanted: string | undefined): Promise<Dep
 
   const names = entries.map(({ name }) => name).join(', ')
   const region = await ssm.config.region()
+  // An empty value is usually a script's unset variable, so it must not select the only outbox.
+  if (wanted?.trim() === '' && entries.length > 0) throw usageError(`${setting} is empty. Set it to one of: ${names}.`)
   if (only === undefined)
     throw usageError(
       entries.length === 0

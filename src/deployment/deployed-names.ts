@@ -124,7 +124,7 @@ function ownersOf(
   { path, content }: ReadParameter<ConsumerParameter>,
   outboxes: readonly ReadParameter<OutboxParameter>[],
 ): { readonly owners: readonly ReadParameter<OutboxParameter>[]; readonly isTied: boolean } {
-  const senders = outboxes.filter((outbox) => outbox.content.queues?.includes(content.queueUrl))
+  const senders = outboxes.filter((outbox) => listedQueues(outbox.content).includes(content.queueUrl))
   if (senders.length > 0) return { owners: senders, isTied: true }
 
   const near = outboxes.filter((outbox) =>
@@ -139,7 +139,16 @@ function ownersOf(
 /** The URLs of the queues that an outbox sends to. */
 export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbox): readonly string[] {
   const content = parse(parameters.find(({ name }) => name === SYSTEMS_PATH + outbox.name)?.value ?? '')
-  return content?.kind === 'outbox' ? (content.queues ?? []) : []
+  return content?.kind === 'outbox' ? listedQueues(content) : []
+}
+
+/**
+ * A parameter that was written by hand may have a text instead of a list, or anything else. Its outbox must still
+ * count, or another one would seem to be the only outbox, and would get all consumers.
+ */
+function listedQueues({ queues }: { readonly queues?: unknown }): readonly string[] {
+  if (Array.isArray(queues)) return queues.filter(isText)
+  return isText(queues) ? (queues.match(/[^\s,;"'[\]]+/g) ?? []) : []
 }
 
 function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {

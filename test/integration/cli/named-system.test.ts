@@ -28,7 +28,7 @@ const type = (line: string, env: Record<string, string> = {}) => runCommand(line
  * Sets up an account with one outbox per stage. The Blue outbox sends to the consumer `shop`. The consumers `blue` and
  * `green` are in separate stacks behind event buses, so no outbox lists their queues.
  */
-async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
+async function openAccount({ stages = ['Blue', 'Green'], greenQueues = [] as unknown } = {}) {
   const service = { handlers: [fail] }
   const world = await startSystemWithCli(engine.client, { shop: service, blue: service, green: service })
   const [shop, blue, green] = world.system.consumers.map((one) => ({ kind: 'consumer', ...one, handler: 'function' }))
@@ -37,7 +37,7 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
     outboxTable: stage === 'Blue' ? world.system.outboxTable : 'green-outbox',
     relay: 'relay',
     sweeper: 'sweeper',
-    queues: stage === 'Blue' ? [shop?.queueUrl] : [],
+    queues: stage === 'Blue' ? [shop?.queueUrl] : greenQueues,
   })
   await serveParameters({
     ...Object.fromEntries(stages.map((stage) => [`${stage}-Depot/Outbox`, outbox(stage)])),
@@ -51,7 +51,31 @@ async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
   return { ...world, id, dead, region: await engine.client.config.region() }
 }
 
+it.each(['', ' '])('an empty name of the system (%j) selects nothing, and the error says so', async (empty) => {
+  const { dead } = await openAccount({ stages: ['Blue'] })
+  const discard = 'discard --all --reason test --yes'
+  const refusal = (setting: string) => ({
+    code: EXIT.refused,
+    err: `error: ${setting} is empty. Set it to one of: Blue-Depot/Outbox.\n`,
+  })
+  expect(await type(discard, { DYNAMODB_OUTBOX_SYSTEM: empty })).toMatchObject(refusal('DYNAMODB_OUTBOX_SYSTEM'))
+  expect(await runCommand([...discard.split(' '), '--system', empty])).toMatchObject(refusal('--system'))
+  expect(await dead()).toHaveLength(3)
+
+  expect(await type(`dead-letters ${BLUE}`, { DYNAMODB_OUTBOX_SYSTEM: empty })).toMatchObject({ code: EXIT.incomplete })
+  expect(await type(discard, { DYNAMODB_OUTBOX_SYSTEM: 'Blue-Depot/Outbox' })).toMatchObject({ code: EXIT.ok })
+  expect(await dead()).toEqual([])
+})
+
 describe('two stages in one AWS account', () => {
+  it("a malformed `queues` in the other stage's parameter neither stops a command nor widens it", async () => {
+    const { dead } = await openAccount({ greenQueues: {} })
+    expect((await type(`dead-letters ${BLUE}`)).out).toContain('shop/run')
+    expect((await type('discard --all --reason test --yes')).err).toContain('There are several outboxes')
+    await type(`discard --all --reason test --yes ${BLUE}`)
+    expect(await dead()).toEqual(['blue/run', 'green/run'])
+  })
+
   it('`discard` skips consumers that may belong to the other stage', async () => {
     const { dead, region } = await openAccount()
     const discard = `discard --all --reason test ${BLUE}`

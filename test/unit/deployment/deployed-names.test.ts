@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import { queuesOf, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
 import { readJson } from '../../support/project/pages.ts'
 
 const outbox = (outboxTable: string) =>
@@ -44,6 +44,43 @@ describe('discovering deployed outboxes from SSM parameters', () => {
       ['Billing/Outbox', ['mail', 'invoices', 'other']],
     ])
   })
+
+  const MAIL = 'https://sqs/1/mail.fifo'
+  const SHAPES = [{}, { includes: 1 }, { a: null }, 5, true, null, '', [], [null, 5, {}], [[]]]
+
+  it.each<[unknown, readonly string[]]>([
+    ...SHAPES.map((queues): [unknown, string[]] => [queues, []]),
+    [[MAIL], [MAIL]],
+    [[5, MAIL], [MAIL]],
+    [MAIL, [MAIL]],
+    [`https://sqs/1/a,${MAIL}`, ['https://sqs/1/a', MAIL]],
+    [JSON.stringify([MAIL]), [MAIL]],
+  ])('keeps an outbox and its consumers if its `queues` is %j', (queues, urls) => {
+    const parameters = [
+      parameter('App/Outbox', outbox('orders')),
+      parameter('App/Mail', consumer('mail')),
+      parameter('Billing/Outbox', JSON.stringify({ ...JSON.parse(outbox('bills')), queues })),
+      parameter('Billing/Invoices', consumer('invoices')),
+    ]
+    const getsMail = urls.includes(MAIL)
+    expect(consumersOf(...parameters)).toEqual([
+      ['App/Outbox', getsMail ? [] : ['mail']],
+      ['Billing/Outbox', getsMail ? ['mail', 'invoices'] : ['invoices']],
+    ])
+    expect(queuesOf(parameters, { name: 'Billing/Outbox', consumers: [] })).toEqual(urls)
+  })
+
+  it.each(['outboxTable', 'handlers', 'takes', 'takesHash', 'decodeFirst', 'emits', 'timeLimit', 'ownFunction'])(
+    'keeps a consumer whose `%s` is malformed',
+    (field) => {
+      for (const shape of SHAPES) {
+        const value = JSON.stringify({ ...JSON.parse(consumer('mail')), handlers: ['mail/send'], [field]: shape })
+        expect(consumersOf(parameter('App/Outbox', outbox('orders')), parameter('App/Mail', value))).toEqual([
+          ['App/Outbox', ['mail']],
+        ])
+      }
+    },
+  )
 
   it('flags a consumer that could belong to more than one outbox', () => {
     const sender = (table: string) =>
