@@ -1,5 +1,8 @@
+import { execFile } from 'node:child_process'
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { readStatus } from '../../../src/ops/index.ts'
@@ -37,4 +40,22 @@ it.each([
   for (const line of ['redrive --all --yes', 'pause shop --yes'])
     expect(await runCommand([...line.split(' '), ...flags, ...where], env)).toMatchObject({ code: EXIT.ok })
   expect((await readStatus(system)).pauses).toMatchObject([{ operator: { by } }])
+})
+
+/** The SDK keeps its own reference to `homedir`, so this has to run before it loads. */
+const WITHOUT_PASSWD_ENTRY = `
+  import { syncBuiltinESMExports } from 'node:module';
+  import os from 'node:os';
+  os.userInfo = () => { throw new Error('no entry') };
+  os.homedir = () => process.env.HOME ?? os.userInfo().homedir;
+  syncBuiltinESMExports();`
+
+it('works for a user who has no home directory either', async () => {
+  const { where } = await startSystemWithCli(dynamo.client, { shop: { handlers: [on('a', 'pay', () => {})] } })
+  const bin = fileURLToPath(new URL('../../../src/cli/bin.ts', import.meta.url))
+  const preload = `data:text/javascript,${encodeURIComponent(WITHOUT_PASSWD_ENTRY)}`
+  const argv = ['--import', preload, bin, 'redrive', '--all', ...where]
+
+  const { stdout } = await promisify(execFile)(process.execPath, argv, { env: { ...process.env, HOME: undefined } })
+  expect(stdout).toContain('0 dead letters would be redriven')
 })
