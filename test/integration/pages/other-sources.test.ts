@@ -1,5 +1,6 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { expect, it, vi } from 'vitest'
+import { readContent } from '../../../src/consumer/message.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
@@ -17,6 +18,21 @@ it('the sample consumer deduplicates messages that another program sent', async 
   for (const _ of ['first', 'again']) aws.queue(queue.url).accept({ MessageBody: '{"orderId":"o-2"}' })
   await aws.idle()
   expect(printed.mock.calls).toEqual([[{ orderId: 'o-2' }]])
+})
+
+it.each([
+  ['keeps its digits without datacontenttype', '', '', '1234567890123456800'],
+  ['keeps its digits if datacontenttype is first', '"datacontenttype":"application/json",', '', '1234567890123456800'],
+  [
+    'is rounded if datacontenttype follows time',
+    '',
+    '"datacontenttype":"application/json",',
+    Number('1234567890123456800'),
+  ],
+])("another producer's 64-bit integer %s", (_, first, afterTime, data) => {
+  const names = '"specversion":"1.0","id":"1","source":"old-shop","type":"order.placed"'
+  const body = `{${first}${names},"time":"2027-01-15T08:00:00.000Z",${afterTime}"data":1234567890123456800}`
+  expect(readContent(body)).toMatchObject({ event: { data } })
 })
 
 it('the sample function for an EventBridge rule handles an event once, even if Lambda retries the invocation', async () => {

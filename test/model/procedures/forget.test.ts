@@ -1,7 +1,9 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
 import { contains } from '../../support/setups/wired-shop.ts'
 import { idOf } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { DAY, eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import type { Order } from './harness/stack.ts'
 import { openOldApp } from './old-app.ts'
 
 const PAGE = 'operate/forget.md'
@@ -58,4 +60,54 @@ it("--undelivered stops an event in a consumer's queue, but not in another progr
   await shop.type('forget shop behind --undelivered --yes', 1)
   await shop.deploy({ consumers: { shop: { isEnabled: true } } })
   expect(await shop.redriveAndFinish()).toEqual({ never: ['charge behind', 'confirm behind', 'prepare-parcel behind'] })
+})
+
+describe("a customer's timer", () => {
+  const TIMER = 'win-back/customer-9'
+  const setTimer = (shop: Shop, source: string, inMs: number): Promise<void> => {
+    const more = { source, timer: TIMER, deliverAt: shop.now() + inMs }
+    return shop.perform(() => shop.publish(eventOf('order.reminder', { name: 'secret', n: 0 }, more)))
+  }
+  const erase = (shop: Shop, id: string) => shop.type(`forget ${id} --related --scan --undelivered --yes`)
+
+  async function eraseSearched(shop: Shop, source: string): Promise<void> {
+    const page = await shop.read(PAGE, { '--source shop': `--source ${source}` })
+    const { events } = JSON.parse((await page.next('search')).out)
+    for (const { id, timer } of events) if (timer === TIMER) await erase(shop, id)
+  }
+
+  it('of another source remains until that source is searched too', async () => {
+    const shop = openShop(1)
+    shop.traffic.isOn = false
+    await setTimer(shop, 'marketing', 90 * DAY)
+
+    await eraseSearched(shop, 'shop')
+    expect(tablesWith(shop, 'secret')).toEqual(['outbox'])
+
+    const page = await shop.read(PAGE)
+    page.says('Search each source that sets timers')
+    await eraseSearched(shop, 'marketing')
+    expect(tablesWith(shop, 'secret')).toEqual([])
+  })
+
+  it('that fired ten days ago keeps its error message, until `show --timer` finds it', async () => {
+    const remind = on('order.reminder', 'remind', ({ data }, { attempt }) => {
+      if (attempt === 1) throw new Error(`Cannot call ${(data as Order).name}`)
+    })
+    const shop = openShop(1, () => ({ consumers: { shop: { handlers: [remind] } } }))
+    shop.traffic.isOn = false
+    await setTimer(shop, 'shop', MINUTE)
+    await shop.pass(10 * DAY)
+    shop.expire()
+
+    await eraseSearched(shop, 'shop')
+    expect(tablesWith(shop, 'secret')).toEqual(['shop-ledger'])
+
+    const page = await shop.read(PAGE)
+    page.says(`\`show shop --timer ${TIMER}\``)
+    const id = idOf(shop, 'secret')
+    expect((await page.type(`show shop --timer ${TIMER}`)).out).toContain(id)
+    await erase(shop, id)
+    expect(tablesWith(shop, 'secret')).toEqual([])
+  })
 })

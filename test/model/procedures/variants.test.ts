@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
@@ -36,23 +36,47 @@ it('a new consumer is backfilled with events from before its route', async () =>
   expect(rest).toEqual({})
 })
 
-it('a handler is renamed, and one of another type keeps the old name and its dead letter', async () => {
-  const shop = openShop(SEED)
-  const { app } = shop
-  await shop.start()
-  app.failing.clear()
-  await release(shop, app.confirm(), app.remind('confirm'))
-  app.refused.add('remind namesake')
-  await shop.perform(() => shop.publish(eventOf('order.reminder', { name: 'namesake', n: 1 })))
-  await waitForStatus(shop, ({ retrying, waiting }) => retrying + waiting > 0)
-  await release(shop, app.confirm('send-confirmation'), app.remind('confirm'))
-  shop.fix()
-  const page = await shop.read(`${PAGE}#rename-a-handler`, { '--handler': `${idOf(shop, 'dead')} --handler` })
-  page.says('put their ids after `redrive`')
-  await page.confirm('redrive --handler shop/confirm --as')
-  await page.next('discard', 'any')
-  expect((await shop.type('redrive --handler shop/confirm --yes')).words).toContain('1 dead letter redriven')
-  expect(await shop.redriveAndFinish(['held'])).toEqual({})
+describe('a handler is renamed, and one of another type keeps the old name', () => {
+  const SECTION = `${PAGE}#rename-a-handler`
+
+  async function renameBesideNamesake(): Promise<Shop> {
+    const shop = openShop(SEED)
+    const { app } = shop
+    await shop.start()
+    app.failing.clear()
+    await release(shop, app.confirm(), app.remind('confirm'))
+    app.refused.add('remind namesake')
+    await shop.perform(() => shop.publish(eventOf('order.reminder', { name: 'namesake', n: 1 })))
+    await waitForStatus(shop, ({ retrying, waiting }) => retrying + waiting > 0)
+    await release(shop, app.confirm('send-confirmation'), app.remind('confirm'))
+    shop.fix()
+    return shop
+  }
+
+  it('with ids and --type, the other one keeps its dead letter', async () => {
+    const shop = await renameBesideNamesake()
+    const id = idOf(shop, 'dead')
+    const page = await shop.read(SECTION, { redrive: `redrive ${id}`, discard: 'discard --type order.placed' })
+    const list = 'dead-letters --each --handler shop/confirm --type order.placed'
+    page.says(`\`${list}\`, and put their ids after \`redrive\``)
+    const { out } = await page.type(list, 1)
+    expect(out).toContain(id)
+    expect(out).not.toContain(idOf(shop, 'namesake'))
+    await page.confirm('redrive --handler shop/confirm --as')
+    page.says("add `--type` with the renamed one's type")
+    await page.next('discard', 'any')
+    expect((await shop.type('redrive --handler shop/confirm --yes')).words).toContain('1 dead letter redriven')
+    expect(await shop.redriveAndFinish(['held'])).toEqual({})
+  })
+
+  it('without them, that dead letter is never handled', async () => {
+    const shop = await renameBesideNamesake()
+    const page = await shop.read(SECTION)
+    await page.confirm('redrive --handler shop/confirm --as', 'any')
+    await page.next('discard', 'any')
+    await shop.type('redrive --handler shop/confirm --yes', 'any')
+    expect((await shop.redriveAndFinish(['held'])).never).toEqual(['remind namesake'])
+  })
 })
 
 it('after a rollback, a handler gets the events of its added type, and a renamed one needs no replay', async () => {
