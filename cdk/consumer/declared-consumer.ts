@@ -60,7 +60,9 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
     )
 
   warnOfPatterns(scope, patternsInHandlers(consumer))
-  const timeoutSeconds = timeoutOf(props.handler)?.toSeconds() ?? Number.POSITIVE_INFINITY
+  // A `SingletonFunction` has no `timeout`. It stores its function in `lambdaFunction`.
+  const handler: IFunction = Reflect.get(props.handler, 'lambdaFunction') ?? props.handler
+  const timeoutSeconds = timeoutOf(handler)?.toSeconds() ?? Number.POSITIVE_INFINITY
   const tooShort = describeShortTimeout(longestTimeLimit(consumer), timeoutSeconds)
   if (tooShort !== undefined) warn(scope, 'short-timeout', tooShort)
 

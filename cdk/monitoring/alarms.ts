@@ -106,6 +106,13 @@ function warmUp(alarm: Alarm, evaluationPeriods: number): void {
   resource.warmUpConfiguration = { warmUpPeriodDurationInMinutes: START_MINUTES + evaluationPeriods * periodMinutes }
 }
 
+/** Words an alarm's threshold: in minutes if they are whole, and otherwise in seconds. */
+export function thresholdText(threshold: Duration): string {
+  const minutes = threshold.toMinutes({ integral: false })
+  const ms = Math.round(threshold.toMilliseconds({ integral: false }))
+  return Number.isInteger(minutes) ? `${minutes} minutes` : `${ms / 1000} seconds`
+}
+
 type DeadLetterSpec = Pick<AlarmSpec, 'meaning' | 'next'> & {
   readonly added: IMetric
   readonly there: IMetric

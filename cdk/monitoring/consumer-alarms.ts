@@ -6,7 +6,7 @@ import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { IN_FLIGHT, STUCK } from '../../src/deployment/deployed-settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { checkProps } from '../mistyped-props.ts'
-import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR } from './alarms.ts'
+import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR, thresholdText } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 import { failedDlqSendsOf, sumOf } from './metrics.ts'
 
@@ -54,9 +54,9 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
     {
       id: 'OldestMessage',
       metric: queue.metricApproximateAgeOfOldestMessage({ statistic: 'Maximum', period: Duration.minutes(5) }),
-      threshold: oldest.toSeconds(),
+      threshold: oldest.toSeconds({ integral: false }),
       missing: TreatMissingData.NOT_BREACHING,
-      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. A handler keeps failing or is paused, the consumer is down or too slow, or its ledger table is not responding. Under a rate limit, or while a handler writes pages, this can be normal. If no message is in flight, doctor checks the event source mapping.`,
+      meaning: `An event has been in the queue for ${thresholdText(oldest)}. A handler keeps failing or is paused, the consumer is down or too slow, or its ledger table is not responding. Under a rate limit, or while a handler writes pages, this can be normal. If no message is in flight, doctor checks the event source mapping.`,
       next: `dynamodb-outbox status; dynamodb-outbox doctor; ${tailLogs(handler)}`,
     },
     ...(queue.fifo ? [] : [stuckAlarm(watched, oldest)]),
@@ -85,7 +85,9 @@ const MAX_PERIODS = 1440 / STUCK.periodMinutes
  * their `ApproximateAgeOfOldestMessage` excludes messages that were received three or more times.
  */
 function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): AlarmSpec {
-  const wanted = oldest.isUnresolved() ? STUCK.periods : Math.ceil(oldest.toSeconds() / PERIOD.toSeconds())
+  const wanted = oldest.isUnresolved()
+    ? STUCK.periods
+    : Math.ceil(oldest.toSeconds({ integral: false }) / PERIOD.toSeconds())
   const periods = Math.min(Math.max(1, wanted), MAX_PERIODS - 1)
 
   return {

@@ -6,7 +6,7 @@ import { checkProps } from '../mistyped-props.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import type { Verifier } from '../outbox/verifier.ts'
 import { refuseTokens } from '../tokens.ts'
-import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR } from './alarms.ts'
+import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR, thresholdText } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
 /** Settings for the outbox's alarms, which report delayed events, dead letters, and a sweeper that is not running. */
@@ -47,12 +47,12 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     {
       id: 'OldestPending',
       metric: outbox.metricOldestPending({ period: Duration.minutes(1) }),
-      threshold: oldest.toMilliseconds(),
+      threshold: oldest.toMilliseconds({ integral: false }),
       datapoints: [3, 3],
       // Only the sweeper emits this metric. If the sweeper stops, this alarm keeps its state, and the `SweeperNotRun`
       // alarm fires.
       missing: TreatMissingData.IGNORE,
-      meaning: `An event has been pending for ${oldest.toMinutes()} minutes, or a scheduled one is that late. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
+      meaning: `An event has been pending for ${thresholdText(oldest)}, or a scheduled one is that late. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
       next: `dynamodb-outbox status; dynamodb-outbox doctor; ${tailLogs(relay)}`,
     },
     ...(watched.globalTable ? [replacedAlarm(watched)] : []),

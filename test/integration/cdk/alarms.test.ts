@@ -139,6 +139,26 @@ describe('the CloudWatch alarms', () => {
       other.hasResourceProperties('AWS::CloudWatch::Alarm', alarm)
     }
   })
+
+  it.each([
+    ['90 seconds', 90, Duration.seconds(90)],
+    ['150 seconds', 150, Duration.minutes(2.5)],
+    ['1.5 seconds', 1.5, Duration.millis(1500)],
+    ['2 minutes', 120, Duration.seconds(120)],
+  ])('accept a threshold of %s', (text, seconds, oldest) => {
+    const other = synthesise((stack) => {
+      const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { oldestPending: oldest } })
+      outbox.addConsumer('Orders', { handler: someFunction(stack), fifo: false, alarms: { oldestMessage: oldest } })
+    })
+
+    const all = Object.values(resourcesOf(other, 'AWS::CloudWatch::Alarm')).map(({ Properties }) => Properties)
+    const limits = { OldestPendingMs: seconds * 1000, ApproximateAgeOfOldestMessage: seconds }
+    for (const [name, threshold] of Object.entries(limits)) {
+      const alarm = all.find(({ MetricName }) => MetricName === name)
+      expect(alarm?.['Threshold']).toBe(threshold)
+      expect(textOf(alarm?.['AlarmDescription'])).toContain(` for ${text}`)
+    }
+  })
 })
 
 type Widget = {

@@ -1,5 +1,5 @@
 import middy from '@middy/core'
-import { NestedStack, Stack, Stage } from 'aws-cdk-lib'
+import { Duration, NestedStack, Stack, Stage } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { AttributeType, type ITable, StreamViewType, Table } from 'aws-cdk-lib/aws-dynamodb'
 import { Code, Runtime, SingletonFunction } from 'aws-cdk-lib/aws-lambda'
@@ -60,6 +60,27 @@ describe('addConsumer with the `consumer` prop', () => {
       timeLimit: { handler: 'slow/h1', seconds: 3 },
     })
     expect(JSON.stringify(outline)).not.toMatch(/seconds/i)
+  })
+
+  it.each([
+    [900, []],
+    [30, [expect.stringContaining('ends after 30 seconds')]],
+    [undefined, [expect.stringContaining('ends after 3 seconds')]],
+  ])("compares a handler's timeout with that of a SingletonFunction: %s seconds", (seconds, warnings) => {
+    const { stack, outbox } = openStack()
+    const handler = new SingletonFunction(stack, 'One', {
+      uuid: 'one',
+      runtime: Runtime.NODEJS_22_X,
+      handler: 'index.handler',
+      code: Code.fromInline('exports.handler = async () => {}'),
+      ...(seconds && { timeout: Duration.seconds(seconds) }),
+    })
+    const consumer = { name: 'slow', handlers: [on('a', 'wait', handle, { timeoutSeconds: 60 })] }
+    outbox.addConsumer('Slow', { handler, consumer })
+
+    expect(warningsOf(stack).filter((text) => text.includes('timeoutSeconds: 60'))).toEqual(warnings)
+    // Deployed queues have this value, so it must not follow the function's timeout.
+    Template.fromStack(stack).hasResourceProperties('AWS::SQS::Queue', { FifoQueue: true, VisibilityTimeout: 1800 })
   })
 
   it('routes all event types to a consumer that decodes messages itself (`decodeFirst`)', () => {
