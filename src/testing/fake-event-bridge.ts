@@ -80,16 +80,17 @@ export function createFakeEventBridge(options: FakeEventBridgeOptions = {}): Fak
   const buses = new Set(options.buses ?? ['default'])
   const delivered: BusEvent[] = []
   const requests: { action: string; entries: readonly Entry[] }[] = []
+  let dropped = 0
 
   const put = async (entry: Entry): Promise<object> => {
     const refused = entryFault(entry) ?? options.refuseEntry?.(entry)
     if (refused !== undefined) return { ErrorCode: refused.code, ErrorMessage: refused.message }
 
+    if (!buses.has(nameOf(entry.EventBusName ?? 'default'))) return { EventId: `event-dropped-${dropped++}` }
+
     const event = eventOf(entry, `event-${delivered.length}`)
-    if (buses.has(nameOf(entry.EventBusName ?? 'default'))) {
-      delivered.push(event)
-      await options.target?.(event)
-    }
+    delivered.push(event)
+    await options.target?.(event)
     return { EventId: event.id }
   }
 

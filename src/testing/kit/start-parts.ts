@@ -196,6 +196,8 @@ const CONSUMER_TIMEOUT_MS = 60_000
 
 const ONE_CALL =
   'Pass your routes and consumers in one call, as in deliverTo(routes, shipping). A second call starts a second relay, and each event would reach only one of them.'
+const CALLED_AGAIN =
+  'deliverTo was called more than once. Each call starts a relay that knows only the consumers of that call, so events can miss their handlers. Pass all consumers in one call, as in deliverTo(payment, shipping). In a test file, call it in beforeAll.'
 
 /**
  * Returns the stream event filter that a deployed relay uses. It matches new pending outbox rows that were written in
@@ -274,6 +276,7 @@ export function createStarters(
 
   let delivering: readonly StartedConsumer[] | undefined
   let router: TypeRouter | undefined
+  let isCalledAgain = false
   let local = createLocalDestinations(NO_ROUTES, console.warn)
   /**
    * The URLs of the SQS queues through which the most recently started relay invokes itself. As on AWS, these queues
@@ -281,6 +284,14 @@ export function createStarters(
    */
   let hintUrls: HintUrls | undefined
   let relays = 0
+
+  /** After a second call of `deliverTo`, a type may only seem to have no handler. `ignore` would hide that cause. */
+  const createRouter = (): TypeRouter =>
+    createTypeRouter(
+      (notice) => console.warn(isCalledAgain ? `${notice} But ${CALLED_AGAIN}` : notice),
+      { addUnhandled: (type) => isCalledAgain || gaps.addUnhandled(type) },
+      local.routes,
+    )
 
   const connectRelay = (
     handler: FunctionCode<StreamEvent>,
@@ -335,10 +346,12 @@ export function createStarters(
         )
       if (router !== undefined && written.length + local.routes.length > 0)
         throw new OutboxError('INVALID_USE', ONE_CALL)
+      isCalledAgain = router !== undefined
+      if (isCalledAgain) gaps.sayOnce(CALLED_AGAIN)
 
       const checked = written.length === 0 ? NO_ROUTES : readWrittenRoutes('routes', written)
       local = createLocalDestinations(checked, console.warn)
-      router = createTypeRouter(console.warn, gaps, local.routes)
+      router = createRouter()
 
       const started: StartedConsumer[] = []
       for (const [n, given] of consumers.entries()) {

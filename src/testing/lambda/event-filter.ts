@@ -17,7 +17,19 @@ export type FilterRule =
   | { readonly suffix: string }
   | { readonly exists: boolean }
   | { readonly 'equals-ignore-case': string }
-  | { readonly 'anything-but': string | readonly string[] | { readonly prefix: string } | { readonly suffix: string } }
+  | { readonly 'anything-but': Excluded }
+
+type Texts = string | readonly string[]
+
+/** The values that `anything-but` excludes. */
+type Excluded =
+  | Texts
+  | number
+  | readonly number[]
+  | { readonly prefix: Texts }
+  | { readonly suffix: Texts }
+  | { readonly 'equals-ignore-case': Texts }
+  | { readonly wildcard: Texts }
 
 /**
  * Returns true if the record matches all fields of at least one pattern, or if there are no patterns. Call
@@ -55,27 +67,40 @@ function matchesPattern(value: unknown, pattern: FilterPattern): boolean {
 function matchesRule(value: unknown, rule: FilterRule): boolean {
   if (Array.isArray(value)) return value.some((item) => matchesRule(item, rule))
   if (typeof rule !== 'object' || rule === null) return value === rule
-  if ('exists' in rule) {
-    const isLeaf = value !== undefined && (typeof value !== 'object' || value === null)
-    return isLeaf === rule.exists
-  }
+
+  const isLeaf = value !== undefined && (typeof value !== 'object' || value === null)
+  if ('exists' in rule) return isLeaf === rule.exists
+  // As on AWS, `null` and a value of another type match `anything-but`, but a missing field does not.
+  if ('anything-but' in rule) return isLeaf && !isExcluded(value, rule['anything-but'])
 
   if (typeof value !== 'string') return false
   if ('prefix' in rule) return value.startsWith(rule.prefix)
   if ('suffix' in rule) return value.endsWith(rule.suffix)
-  if ('equals-ignore-case' in rule) return value.toLowerCase() === rule['equals-ignore-case'].toLowerCase()
+  return 'equals-ignore-case' in rule && value.toLowerCase() === rule['equals-ignore-case'].toLowerCase()
+}
 
-  const excluded = rule['anything-but']
-  if (typeof excluded === 'string') return value !== excluded
-  return isTexts(excluded) ? !excluded.includes(value) : !matchesRule(value, excluded)
+function isExcluded(value: unknown, excluded: Excluded): boolean {
+  if (Array.isArray(excluded)) return excluded.includes(value)
+  if (typeof excluded !== 'object' || excluded === null) return value === excluded
+
+  return Object.entries(excluded).some(([operator, texts]: [string, Texts]) =>
+    [texts]
+      .flat()
+      .some((text) =>
+        operator === 'wildcard' ? matchesWildcard(value, text) : matchesRule(value, { [operator]: text } as FilterRule),
+      ),
+  )
+}
+
+/** In `wildcard`, `*` stands for any text, and a backslash escapes `*` or itself. */
+function matchesWildcard(value: unknown, wildcard: string): boolean {
+  const source = wildcard.replace(/\\[*\\]|[$()*+.?[\\\]^{|}]/g, (part) => {
+    if (part === '*') return '.*'
+    return part.length === 1 ? `\\${part}` : part
+  })
+  return typeof value === 'string' && new RegExp(`^${source}$`, 's').test(value)
 }
 
 function isRules(rules: FilterPattern | readonly FilterRule[]): rules is readonly FilterRule[] {
   return Array.isArray(rules)
-}
-
-function isTexts(
-  value: readonly string[] | { readonly prefix: string } | { readonly suffix: string },
-): value is readonly string[] {
-  return Array.isArray(value)
 }

@@ -68,7 +68,7 @@ type Dependencies<Event> = {
 
 /**
  * Emulates a Lambda function, including its timeout and concurrency limit. The event and the response make a round trip
- * through JSON. `invoke` never rejects.
+ * through JSON. `invoke` rejects only if the event cannot be serialized, and that does not count as an invocation.
  *
  * A handler that runs in the test's own process cannot be stopped at the timeout, so it keeps running concurrently with
  * the next invocation. If that matters, use {@link processFunction}, which kills the handler's process.
@@ -87,7 +87,7 @@ export function createFunction<Event>(
     const settled = new AbortController()
     const deadline = clock.now() + timeoutMs
     const invocation = {
-      event: viaJson(event),
+      event,
       functionName: name,
       requestId: clock.id(),
       deadline,
@@ -127,10 +127,11 @@ export function createFunction<Event>(
         return { status: 'throttled' }
       }
 
+      const payload = viaJson(event)
       running += 1
       counts.invoked += 1
       const outcome = await runner.prepare().then(
-        (start) => run(event, start),
+        (start) => run(payload, start),
         (error: unknown): InvokeOutcome => ({ status: 'error', error }),
       )
 

@@ -100,6 +100,34 @@ it('a second call of `deliverTo` is still allowed without routes', async () => {
   expect(remind).toHaveBeenCalledOnce()
 })
 
+it('a second call of `deliverTo` warns, and is named as the cause of an event without a handler', async () => {
+  const { aws, write, printed } = await start()
+  await aws.deliverTo({ name: 'mail', handlers: [on('visit.booked', 'remind', () => {})] })
+  expect(printed).toEqual([])
+
+  await aws.deliverTo({ name: 'billing', handlers: [on('visit.ended', 'charge', () => {})] })
+  expect(printed).toEqual([expect.stringContaining('Pass all consumers in one call')])
+
+  // Either relay may take an event. This type has no handler in both, so the result is the same.
+  await write({ type: 'visit.moved' })
+  expect(printed.join()).toMatch(/No handler takes the type visit.moved.* But deliverTo was called more than once/)
+  expect(printed.join()).not.toContain('ignore')
+})
+
+it('one call of `deliverTo` delivers to all its consumers, and advises `ignore` for other types', async () => {
+  const { aws, write, printed } = await start()
+  const [remind, charge] = [vi.fn(), vi.fn()]
+  await aws.deliverTo(
+    { name: 'mail', handlers: [on('visit.booked', 'remind', remind)] },
+    { name: 'billing', handlers: [on('visit.ended', 'charge', charge)] },
+  )
+
+  await write({}, { type: 'visit.ended' })
+  expect([remind.mock.calls.length, charge.mock.calls.length, printed]).toEqual([1, 1, []])
+  await write({ type: 'visit.moved' })
+  expect(printed.join()).toContain('ignore')
+})
+
 it.each([
   ['without', []],
   ['with', [{ name: 'mail', handlers: [on('visit.moved', 'remind', () => {})] }]],

@@ -38,6 +38,27 @@ describe('the emulated Lambda event filter', () => {
     expect(matchesFilter(record, [])).toBe(true)
   })
 
+  it.each<[excluded: unknown, dropped: unknown[], accepted: unknown[]]>([
+    [5, [5, [5]], [6, 0, '5', [5, 6]]],
+    [0, [0], [1, false]],
+    [[5, 6], [5, 6], [7]],
+    ['a', ['a'], ['b', 5, true, null]],
+    [['a', 'b'], ['b'], ['c', 5, null]],
+    [{ prefix: 'eu-' }, ['eu-1'], ['us-1', 5, null]],
+    [{ prefix: ['eu-', 'us-'] }, ['eu-1', 'us-1'], ['ap-1']],
+    [{ suffix: ['-1', '-2'] }, ['eu-1', 'eu-2'], ['eu-3']],
+    [{ 'equals-ignore-case': 'A' }, ['a'], ['b', null]],
+    [{ 'equals-ignore-case': ['A', 'B'] }, ['a', 'b'], ['c']],
+    [{ wildcard: '*/lib/*.js' }, ['a/lib/b.js', '/lib/.js'], ['a/lib/b-js', 'a/lib/b.json', 5]],
+    [{ wildcard: ['a\\*', '(b*'] }, ['a*', '(bc'], ['ab', 'bc']],
+  ])('`anything-but` %j accepts every other value, but no missing field', (excluded, dropped, accepted) => {
+    const pattern = { field: [{ 'anything-but': excluded }] } as FilterPattern
+    checkFilter(pattern)
+
+    const values = [...dropped, undefined, {}, ...accepted]
+    expect(values.filter((field) => matchesFilter({ field }, [pattern]))).toEqual(accepted)
+  })
+
   it('rejects an unsupported filter operator', () => {
     const pattern = { dynamodb: { NewImage: { due: { N: [{ numeric: ['>', 5] }] } } } }
     expect(() => checkFilter(pattern as unknown as FilterPattern)).toThrow('filter.dynamodb.NewImage.due.N')

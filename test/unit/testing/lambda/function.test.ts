@@ -28,6 +28,23 @@ describe('an emulated Lambda function', () => {
     expect(await setup(() => undefined).target.invoke({})).toEqual({ status: 'ok', response: null })
   })
 
+  const circular: Record<string, unknown> = {}
+  circular['self'] = circular
+
+  it.each([
+    ['a BigInt', { n: 1n }],
+    ['a cycle', circular],
+    ['a `toJSON` that throws', { toJSON: () => JSON.parse('{') }],
+    ['no JSON form', () => {}],
+  ])('rejects an event with %s, and keeps its concurrency slot free', async (_, event) => {
+    const { target } = setup(() => 'done', { concurrency: 1 })
+    await expect(target.invoke(event)).rejects.toThrow()
+
+    expect(target.running()).toBe(0)
+    expect(await target.invoke({})).toEqual({ status: 'ok', response: 'done' })
+    expect(target.counts()).toMatchObject({ invoked: 1, ok: 1 })
+  })
+
   it('runs a handler typed with @types/aws-lambda', async () => {
     const handler: SQSHandler = async (event, context) => {
       if (context.functionName !== 'stock' || event.Records.length !== 0) throw new Error('Not what was sent')
