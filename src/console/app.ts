@@ -17,6 +17,7 @@ import type { FindFunction } from '../ops/show/event-notes.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
+import { undefinedIfEmpty } from '../ops/unchecked.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { ApiResponses, ConsoleInfo, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
@@ -143,7 +144,7 @@ function addReads(
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => omitUndefined({ after: c.req.query('after') })
-  answer('status', () => readHealth(checked, dev, runs.latest(), about.options))
+  answer('status', () => readHealth(checked, dev, runs.losses(), about.options))
   answer('map', () =>
     dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
   )
@@ -185,7 +186,11 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
  * it requires a POST.
  */
 function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
-  app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies ApiResponses['verify']))
+  app.get('/api/verify', (c) => {
+    const run = runs.latest()
+    const earlier = undefinedIfEmpty(runs.losses().filter((loss) => loss !== run))
+    return c.json(omitUndefined({ run, earlier }) satisfies ApiResponses['verify'])
+  })
   app.get('/api/verify-estimate', async (c) =>
     c.json(omitUndefined({ estimate: await runs.estimate() }) satisfies ApiResponses['verify-estimate']),
   )

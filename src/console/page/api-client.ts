@@ -34,6 +34,8 @@ export function postAction<Result = object>(action: string, input: object): Prom
 export type ApiState<Data> = {
   readonly data: ReadonlySignal<Data | undefined>
   readonly error: ReadonlySignal<string | undefined>
+  /** False until `data` is the response to the current query. */
+  readonly isCurrent: boolean
   readonly again: () => Promise<void>
 }
 
@@ -59,22 +61,33 @@ export function useApi<Name extends keyof ApiResponses>(
   const latest = useRef(path)
   latest.current = path
 
+  const loadedPath = useSignal<string | undefined>(undefined)
+  const requests = useRef({ sent: 0, shown: 0 }).current
+
   const again = async (): Promise<void> => {
+    const number = ++requests.sent
+    // The outcome of a request is dropped if the query has changed, or if a newer request has overtaken it.
+    const isOutdated = (): boolean => latest.current !== path || number < requests.shown
+
     try {
       const answer = (await request(path)) as ApiResponses[Name]
-      if (latest.current !== path) return
+      if (isOutdated()) return
 
       now.value = Date.now()
       data.value = answer
+      loadedPath.value = path
       error.value = undefined
     } catch (reason) {
+      if (isOutdated()) return
       error.value = (reason as Error).message
     }
+    requests.shown = number
   }
 
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined
     let ended = false
+    error.value = undefined
 
     const read = async (): Promise<void> => {
       clearTimeout(timer)
@@ -102,7 +115,7 @@ export function useApi<Name extends keyof ApiResponses>(
     }
   }, [path, every])
 
-  return { data, error, again }
+  return { data, error, isCurrent: loadedPath.value === path, again }
 }
 
 /** Fetches an API endpoint once. Unlike `useApi`, this is not a hook. */

@@ -31,7 +31,7 @@ function Page() {
 function Screens() {
   const { path } = useLocation()
   const { title, isDev } = useAbout()
-  const { data, error } = useApi('status', { every: isDev ? 2000 : 30_000 })
+  const { data, error, again } = useApi('status', { every: isDev ? 2000 : 30_000 })
   const status = data.value
   const totals = status && totalsOf(status)
 
@@ -48,7 +48,7 @@ function Screens() {
   ]
 
   return (
-    <StatusContext.Provider value={{ status, error: error.value }}>
+    <StatusContext.Provider value={{ status, error: error.value, refresh: again }}>
       <header>
         <strong title={title}>{title}</strong>
         <nav aria-label="Screens">

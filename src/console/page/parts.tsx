@@ -7,6 +7,7 @@ import { shellQuote } from '../../ops/format.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { mergeAlike } from '../../ops/unchecked.ts'
 import type { ConsoleInfo } from '../views/api.ts'
+import type { ApiState } from './api-client.ts'
 import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
 import { now } from './now.ts'
 import { relativeTime } from './relative-time.ts'
@@ -249,6 +250,11 @@ export function Table<Row>({ rows, keyOf, columns, empty, ...bounds }: TableProp
       )}
     </TruncatedList>
   )
+}
+
+/** Says that a request is running, until it has a response or an error. */
+export function Loading({ data, error }: Pick<ApiState<unknown>, 'data' | 'error'>) {
+  return (data.value ?? error.value) === undefined ? <p class="empty">Loading …</p> : null
 }
 
 /** A link to the next page of a list. */

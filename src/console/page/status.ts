@@ -8,6 +8,7 @@ type Status = ApiResponses['status']
 export const StatusContext = createContext<{
   readonly status?: Status | undefined
   readonly error?: string | undefined
+  readonly refresh?: () => Promise<void>
 }>({})
 
 /**

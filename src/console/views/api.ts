@@ -224,7 +224,8 @@ export type ApiResponses = {
   readonly timers: EventList
   readonly 'dead-letters': DeadLetters
   readonly findings: { readonly findings?: readonly Finding[] }
-  readonly verify: { readonly run?: VerifyRun }
+  /** `earlier` has the runs before `run` whose unaccounted events may still be lost. */
+  readonly verify: { readonly run?: VerifyRun; readonly earlier?: readonly VerifyRun[] }
   readonly 'verify-estimate': { readonly estimate?: ScanEstimate }
   /**
    * The event that prefills the "Send an event" form under `dev`. It is the latest event of the requested type or, if

@@ -10,8 +10,8 @@ import { findRootCauses, type RootCause } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**
- * Returns the result of `status`, with its problems grouped by root cause. If the console's latest `verify` run found
- * events that may be lost, that is added as a problem.
+ * Returns the result of `status`, with its problems grouped by root cause. If the console's `verify` runs have found
+ * events that may still be lost (`losses`), that is added as a problem.
  *
  * Under `dev`, it also reports modules that do not load and event types that have no handler, and it omits advice about
  * deployments.
@@ -19,12 +19,12 @@ import type { VerifyRun } from './verify-runs.ts'
 export async function readHealth(
   system: CheckedSystem,
   dev: DevTools | undefined,
-  run?: VerifyRun,
+  losses: readonly VerifyRun[] = [],
   systemFlags = '',
 ): Promise<ApiResponses['status']> {
   const read = await readInternalStatus(system)
-  const { unaccounted = 0 } = run?.result ?? {}
-  const text = `the last check on this page has found ${deliveriesText(unaccounted)} unaccounted`
+  const unaccounted = Math.max(0, ...losses.map(({ result }) => result?.unaccounted ?? 0))
+  const text = `a check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
 

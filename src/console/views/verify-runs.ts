@@ -26,6 +26,8 @@ export type VerifyActionInput = VerifyInput & { readonly reason?: string; readon
 export type VerifyRuns = {
   /** Returns the latest `verify` run. It is kept in memory, so this makes no AWS request. */
   readonly latest: () => VerifyRun | undefined
+  /** Returns the runs that found unaccounted events, and that no later run has superseded, oldest first. */
+  readonly losses: () => readonly VerifyRun[]
   /** Estimates the size of a run's table scan. Returns undefined if there is no outbox table. */
   readonly estimate: () => Promise<ScanEstimate | undefined>
   /** Starts a read-only `verify` run in the background, unless one is already in progress. */
@@ -54,6 +56,7 @@ export function createVerifyRuns(
   closed: AbortSignal = AbortSignal.any([]),
 ): VerifyRuns {
   let latest: { run: VerifyRun; readonly stop: AbortController } | undefined
+  let losses: readonly VerifyRun[] = []
 
   const run = async (afterSeconds: number, act?: VerifyOptions): Promise<VerifyResult> => {
     const own: NonNullable<typeof latest> = {
@@ -61,6 +64,8 @@ export function createVerifyRuns(
       stop: new AbortController(),
     }
     latest = own
+    // A run cannot rule out a loss that another run finds meanwhile.
+    const known = losses
 
     const note = (change: Partial<VerifyRun>): void => {
       own.run = { ...own.run, ...change }
@@ -74,6 +79,9 @@ export function createVerifyRuns(
       const result = await verify(system, { ...age, signal, onProgress, onEstimate: () => true, ...act })
       const horizon = signal.aborted ? undefined : await readHorizonText(system)
       note({ result, horizon, ended: system.clock.now() })
+
+      const superseded = signal.aborted ? [] : known.filter((loss) => supersedes(own.run, loss))
+      losses = [...losses.filter((loss) => !superseded.includes(loss)), ...(result.unaccounted > 0 ? [own.run] : [])]
       return result
     } catch (error) {
       note({ error: explain(error), ended: system.clock.now() })
@@ -83,6 +91,7 @@ export function createVerifyRuns(
 
   return {
     latest: () => latest?.run,
+    losses: () => losses,
     estimate: async () => {
       let estimate: ScanEstimate | undefined
       const onEstimate = (found: ScanEstimate): boolean => {
@@ -113,6 +122,20 @@ export function createVerifyRuns(
       return run(afterSeconds, act)
     },
   }
+}
+
+/**
+ * Whether a run that was not stopped has looked at all that an earlier run did: it skipped no other part, and no event of
+ * the earlier run was too young for it.
+ */
+function supersedes(run: VerifyRun, earlier: VerifyRun): boolean {
+  const { unchecked = [] } = run.result ?? {}
+  const secondsBetween = Math.max(0, run.began - (earlier.ended ?? run.began)) / 1000
+
+  return (
+    unchecked.every((part) => earlier.result?.unchecked?.includes(part)) &&
+    run.afterSeconds <= earlier.afterSeconds + secondsBetween
+  )
 }
 
 function optionsFor(

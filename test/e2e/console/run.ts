@@ -6,8 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
-
+import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
+import { searchAgain, showData, turnPages } from './late-responses.ts'
 import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
@@ -33,6 +34,10 @@ const SCENES = [
   findOneCustomer,
   foldRepeats,
   keepRows,
+  keepLoss,
+  searchAgain,
+  showData,
+  turnPages,
   closeTwoMonths,
 ]
 

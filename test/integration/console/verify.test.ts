@@ -1,9 +1,10 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.ts'
 import { serveConsole } from '../../../src/console/serve.ts'
 import type { ApiResponses } from '../../../src/console/views/api.ts'
+import type { RootCause } from '../../../src/console/views/root-causes.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
+import { ANN, LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
 
 const host = '127.0.0.1:4870'
 const SHOWN = {
@@ -130,6 +131,85 @@ it("the console's overview shows lost events until a later `verify` run finds no
   await world.run()
   await check(0)
   expect((await ask('status')).body).toMatchObject({ concerns: [], causes: [] })
+})
+
+describe('a loss that the console has found', () => {
+  /** Finds three lost events. Later requests to DynamoDB first call `faults.before`. */
+  async function findLoss() {
+    const world = await startSystemWithVerifier()
+    for (const key of ['1', '2', '3']) await world.lose({ key })
+    const faults = { before: (_name: string): unknown => undefined }
+    const dynamo = world.dynamoWith((name) => faults.before(name))
+    const page = pageOf({ system: { ...world.system, dynamo }, ...DEV })
+    await page.check(0)
+
+    const banner = async () => ((await page.ask('status')).body['causes'] as RootCause[]).map(({ text }) => text)
+    const recover = () => world.check({ afterSeconds: 0, repair: ANN }).then(() => world.run())
+    return { ...page, world, faults, banner, recover }
+  }
+  const THREE = [expect.stringContaining('3 deliveries unaccounted')]
+
+  it('stays while another check runs, and after it is stopped', async () => {
+    const { ask, ended, faults, banner } = await findLoss()
+    const [begun, scan] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    faults.before = (name) => name === 'Scan' && Promise.resolve(begun.resolve()).then(() => scan.promise)
+
+    await ask('verify', { afterSeconds: 0 })
+    await begun.promise
+    faults.before = () => {}
+    expect(await banner()).toEqual(THREE)
+
+    await ask('verify-stop', {})
+    scan.resolve()
+    await ended()
+    expect(await banner()).toEqual(THREE)
+    expect((await ask('verify')).body.earlier).toMatchObject([{ afterSeconds: 0, result: { unaccounted: 3 } }])
+  })
+
+  it('stays after a check that fails', async () => {
+    const { check, faults, banner } = await findLoss()
+    faults.before = (name) => name === 'Scan' && Promise.reject(new Error('no network'))
+    expect(await check(0)).toHaveProperty('error')
+
+    faults.before = () => {}
+    expect(await banner()).toEqual(THREE)
+  })
+
+  it('stays after a check that may not read the ledger', async () => {
+    const { check, faults, banner } = await findLoss()
+    const denied = Object.assign(new Error('denied'), { name: 'AccessDeniedException' })
+    faults.before = (name) => ['Query', 'GetItem', 'BatchGetItem'].includes(name) && Promise.reject(denied)
+    expect(await check(0)).toMatchObject({ result: { unaccounted: 0, ok: false } })
+
+    faults.before = () => {}
+    expect(await banner()).toEqual(THREE)
+  })
+
+  it('stays after a check for which its events are too young, until a check looks them up', async () => {
+    const { world, check, banner, recover } = await findLoss()
+    expect(await check(600)).toMatchObject({ result: { ok: true } })
+    expect(await banner()).toEqual(THREE)
+
+    await recover()
+    world.skip(601_000)
+    await check(600)
+    expect(await banner()).toEqual([])
+  })
+
+  it('stays after a check of older events has found and accepted only some of its events', async () => {
+    const { world, ask, check, banner } = await findLoss()
+    world.skip(601_000)
+    await world.lose({ key: 'young' })
+    await check(0)
+
+    expect(await check(600)).toMatchObject({ result: { unaccounted: 3 } })
+    await ask('accept', { afterSeconds: 600, reason: 'by hand' })
+    expect(await banner()).toEqual([expect.stringContaining('4 deliveries unaccounted')])
+
+    await ask('accept', { afterSeconds: 0, reason: 'by hand' })
+    expect(await banner()).toEqual([])
+    expect((await ask('verify')).body).not.toHaveProperty('earlier')
+  })
 })
 
 it('the dev console requires a reason to acknowledge a lost event', async () => {

@@ -1,10 +1,12 @@
 import { useSignal } from '@preact/signals'
+import { Fragment } from 'preact'
 import { useApi } from '../api-client.ts'
 import { Kinds } from '../kinds.tsx'
 import {
   ErrorAlert,
   EventLink,
   groupAddress,
+  Loading,
   nameOf,
   SkippedCheckNotes,
   StateLabel,
@@ -22,9 +24,12 @@ const MANY = 12
 export function Events() {
   const { isDev } = useAbout()
   const find = useSignal<string | undefined>(isDev ? '' : undefined)
+  // Each search remounts its results, so that they are read again even if the text is the same.
+  const searches = useSignal(0)
   const search = (event: SubmitEvent): void => {
     event.preventDefault()
     find.value = String(new FormData(event.currentTarget as HTMLFormElement).get('find')).trim()
+    searches.value += 1
   }
 
   return (
@@ -38,8 +43,10 @@ export function Events() {
           </form>
         </search>
       </div>
-      {find.value && <Groups key={find.value} find={find.value} />}
-      {find.value !== undefined && <Found find={find.value} />}
+      <Fragment key={searches.value}>
+        {find.value && <Groups find={find.value} />}
+        {find.value !== undefined && <Found find={find.value} />}
+      </Fragment>
       {!isDev && (
         <p class="note">
           Finds events that are scheduled, pending, retrying, waiting, parked or dead. For any other, enter its whole
@@ -77,6 +84,7 @@ function Found({ find }: { readonly find: string }) {
   return (
     <>
       <ErrorAlert text={error.value} />
+      <Loading data={data} error={error} />
       {found > MANY && (
         <>
           <Kinds kinds={kinds} />

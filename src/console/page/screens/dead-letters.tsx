@@ -10,6 +10,7 @@ import {
   ErrorAlert,
   EventLink,
   eventAddress,
+  Loading,
   Name,
   NextPageLink,
   nameOf,
@@ -28,7 +29,9 @@ import { StatusContext } from '../status.ts'
  */
 export function DeadLettersScreen() {
   const { status, error } = useContext(StatusContext)
-  return (status ?? error) === undefined ? <h1>Dead letters</h1> : <DeadLetters />
+  const { url } = useLocation()
+  // Remount when the URL changes, so that the previous page's rows are never shown as those of the next.
+  return (status ?? error) === undefined ? <h1>Dead letters</h1> : <DeadLetters key={url} />
 }
 
 function DeadLetters() {
@@ -74,7 +77,7 @@ function DeadLetters() {
         </section>
       )}
       <section>
-        {items === undefined && error.value === undefined && <p class="empty">Loading …</p>}
+        <Loading data={data} error={error} />
         <Table
           rows={items}
           keyOf={({ id, handler }) => `${handler} ${id}`}

@@ -17,6 +17,7 @@ import {
   EventLink,
   eventAddress,
   groupAddress,
+  Loading,
   Name,
   NameList,
   Notes,
@@ -37,7 +38,7 @@ function EventOf() {
   const { isDev } = useAbout()
   const { params, query } = useRoute()
   const isShown = useSignal(isDev)
-  const { data, error, again } = useApi('event', {
+  const { data, error, isCurrent, again } = useApi('event', {
     query: {
       ...query,
       ...params,
@@ -71,7 +72,7 @@ function EventOf() {
         {isDev && event?.row?.state === 'waiting' && <ActionButton run={sendNow}>Send now</ActionButton>}
       </div>
       <ErrorAlert text={error.value} />
-      {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}
+      <Loading data={data} error={error} />
       {event?.isFanOut && <FanOut id={event.id} refreshes={refreshes.value} />}
       {event !== undefined && (
         <div class="columns">
@@ -105,9 +106,13 @@ function EventOf() {
           <section>
             <h2>Event</h2>
             <Facts event={event} />
-            {isShown.value ? (
-              <Lines lines={pretty(event.body).split('\n')} />
-            ) : (
+            {isShown.value && isCurrent && <Lines lines={pretty(event.body).split('\n')} />}
+            {isShown.value && !isCurrent && (
+              <p class="note">
+                {error.value === undefined ? 'Loading …' : 'The data could not be read. Click Refresh.'}
+              </p>
+            )}
+            {!isShown.value && (
               <button type="button" onClick={showData}>
                 Show the data
               </button>

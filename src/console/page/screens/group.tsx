@@ -8,6 +8,7 @@ import {
   ErrorAlert,
   EventLink,
   groupAddress,
+  Loading,
   Name,
   SkippedCheckNotes,
   StateLabel,
@@ -41,6 +42,7 @@ function GroupOf() {
         {!isDev && <ActionButton run={again}>Refresh</ActionButton>}
       </div>
       <ErrorAlert text={error.value} />
+      <Loading data={data} error={error} />
       <section>
         <Table
           rows={events}

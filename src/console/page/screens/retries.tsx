@@ -14,6 +14,7 @@ import {
   ErrorAlert,
   EventLink,
   eventAddress,
+  Loading,
   Name,
   NextPageLink,
   nameOf,
@@ -26,6 +27,12 @@ import {
 import { StatusContext } from '../status.ts'
 
 export function RetriesScreen() {
+  const { url } = useLocation()
+  // Remount when the URL changes, so that the previous page's rows are never shown as those of the next.
+  return <Retries key={url} />
+}
+
+function Retries() {
   const { isDev } = useAbout()
   const { query } = useLocation()
   const { data, error } = useApi('retries', { every: isDev ? 1500 : 30_000, query })
@@ -37,6 +44,7 @@ export function RetriesScreen() {
     <>
       <h1>Retries</h1>
       <ErrorAlert text={error.value} />
+      <Loading data={data} error={error} />
       <TruncatedList items={pauses} noun="pauses" most={3} isUrgent={() => true}>
         {(shown) =>
           shown.map(({ text, command }) => (

@@ -2,7 +2,7 @@ import { useLocation } from 'preact-iso/router'
 import { formatTime } from '../../../ops/format.ts'
 import type { EventLine } from '../../views/api.ts'
 import { postAction, useApi } from '../api-client.ts'
-import { ActionButton, ErrorAlert, EventLink, eventAddress, nameOf, Table, Time, useAbout } from '../parts.tsx'
+import { ActionButton, ErrorAlert, EventLink, eventAddress, Loading, nameOf, Table, Time, useAbout } from '../parts.tsx'
 
 export function TimersScreen() {
   const { isDev } = useAbout()
@@ -19,6 +19,7 @@ export function TimersScreen() {
     <>
       <h1>Scheduled</h1>
       <ErrorAlert text={error.value} />
+      <Loading data={data} error={error} />
       <section>
         <Table
           rows={data.value?.events}

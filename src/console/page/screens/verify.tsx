@@ -11,13 +11,17 @@ import { RunResult, StoredResult } from '../verify/results.tsx'
 /** The dropdown's choices for the minimum age of the events to check, in seconds. */
 const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
 
+function ageText(seconds: number): string {
+  return seconds === 0 ? 'of any age' : `older than ${formatDuration(seconds * 1000)}`
+}
+
 /**
  * The screen for `verify`. The scan of the outbox table starts only when the user asks for it. Polling for its progress
  * costs no AWS requests, because the console's server keeps the progress in memory.
  */
 export function VerifyScreen() {
   const { isDev } = useAbout()
-  const { status } = useContext(StatusContext)
+  const { status, refresh } = useContext(StatusContext)
   const { data, error, again } = useApi('verify')
   const price = useApi('verify-estimate')
   const chosen = useSignal<number | undefined>(undefined)
@@ -25,6 +29,11 @@ export function VerifyScreen() {
   const run = data.value?.run
   const estimate = price.data.value?.estimate
   const afterSeconds = chosen.value ?? run?.afterSeconds ?? (isDev ? 10 : 21_600)
+
+  // The overview's banner shows what a check has found, so it must not wait for its next poll.
+  useEffect(() => {
+    if (run?.ended !== undefined) void refresh?.()
+  }, [run?.ended])
 
   const choose = ({ currentTarget }: { readonly currentTarget: HTMLSelectElement }): void => {
     chosen.value = Number(currentTarget.value)
@@ -49,7 +58,7 @@ export function VerifyScreen() {
               <select value={afterSeconds} onChange={choose}>
                 {[...new Set([...AGES, afterSeconds])].map((seconds) => (
                   <option key={seconds} value={seconds}>
-                    {seconds === 0 ? 'of any age' : `older than ${formatDuration(seconds * 1000)}`}
+                    {ageText(seconds)}
                   </option>
                 ))}
               </select>
@@ -61,6 +70,14 @@ export function VerifyScreen() {
         )}
       </section>
       {run?.ended !== undefined && <RunResult run={run} again={again} />}
+      {data.value?.earlier?.map((loss) => (
+        <RunResult key={loss.began} run={loss} again={again}>
+          <p>
+            An earlier check has found this. It stays here until a whole check of events {ageText(loss.afterSeconds)}{' '}
+            finds no loss.
+          </p>
+        </RunResult>
+      ))}
       {status?.verified !== undefined && <StoredResult verified={status.verified} />}
       {!isDev && status !== undefined && status.verified === undefined && (
         <p class="note">

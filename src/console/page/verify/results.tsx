@@ -1,3 +1,4 @@
+import type { ComponentChildren } from 'preact'
 import type { Verified } from '../../../ops/status/verified.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import {
@@ -14,7 +15,13 @@ import type { VerifyRun } from '../../views/verify-runs.ts'
 import { ErrorAlert, eventAddress, NameList, SkippedCheckNotes, Table, Time } from '../parts.tsx'
 import { OvertakenGroups, RepairButtons } from './repair-buttons.tsx'
 
-export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
+type RunResultProps = {
+  readonly run: VerifyRun
+  readonly again: () => Promise<void>
+  readonly children?: ComponentChildren
+}
+
+export function RunResult({ run, again, children }: RunResultProps) {
   const { result, error, ended, afterSeconds } = run
   const { mood, text: verdict } =
     result === undefined ? { mood: 'bad', text: 'The check has failed' } : judgeFindings(result)
@@ -27,6 +34,7 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
           checked <Time at={ended} />
         </small>
       </div>
+      {children}
       <ErrorAlert text={error} />
       {result?.warnings?.map((warning) => (
         <p key={warning} class="failure">

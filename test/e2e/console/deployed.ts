@@ -1,0 +1,44 @@
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Page, Route } from 'playwright-core'
+import { serveConsole } from '../../../src/console/serve.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { through } from '../../support/faults/through.ts'
+import { startSystem } from '../../support/setups/system.ts'
+import { ROOT } from './kit.ts'
+
+/** Serves the read-only console of a shop. Each scan of the console first waits for `faults.beforeScan`. */
+export async function serveShop(pay: () => void = () => {}) {
+  const { client } = createFakeDynamo()
+  const world = await startSystem(client, { shop: { handlers: [on('order.placed', 'pay', pay)] } })
+  const faults = { beforeScan: (): unknown => undefined }
+  const dynamo = through(client, async ({ name }, send) => {
+    if (name === 'Scan') await faults.beforeScan()
+    return send()
+  })
+
+  const about = { mode: 'console', title: 'Shop/Outbox', options: '' } as const
+  const page = pathToFileURL(join(ROOT, 'dist/console/'))
+  const running = await serveConsole({ system: { ...world.system, dynamo }, about, page, explain: String }, 0)
+  const stop = async (): Promise<void> => {
+    await running.stop()
+    await world.stop()
+  }
+  return { world, faults, url: running.url, [Symbol.asyncDispose]: stop }
+}
+
+/** Holds back the page's next request to this endpoint, which `act` must cause. */
+export async function holdRequest(page: Page, endpoint: string, act: () => Promise<unknown>): Promise<Route> {
+  const { promise, resolve } = Promise.withResolvers<Route>()
+  await page.route(`**/api/${endpoint}?*`, (route) => resolve(route), { times: 1 })
+  await Promise.all([page.waitForRequest(`**/api/${endpoint}?*`), act()])
+  return promise
+}
+
+/** Answers a held request, and waits until the page has had its turn to show the response. */
+export async function answer(page: Page, route: Route, response: Parameters<Route['fulfill']>[0]): Promise<void> {
+  await route.fulfill(response)
+  await (await route.request().response())?.finished()
+  await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
+}

@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict'
+import type { Page } from 'playwright-core'
+import { permanentError } from '../../../src/consumer/index.ts'
+import { DAY } from '../../support/setups/system.ts'
+import { answer, holdRequest, serveShop } from './deployed.ts'
+import { open, press, say, shows } from './kit.ts'
+
+const FAILURE = { status: 502, json: { error: 'The table is throttled' } }
+
+const count = (page: Page, text: string): Promise<number> => page.getByText(text).count()
+
+/** The user repeats a search, and then starts another one before the first has failed. */
+export async function searchAgain(page: Page): Promise<void> {
+  await using shop = await serveShop()
+  const { world } = shop
+  const schedule = (key: string) => world.write({ key, deliverAt: new Date(world.clock.now() + DAY) })
+  const search = async (text: string): Promise<void> => {
+    await page.getByRole('searchbox').fill(text)
+    await press(page, 'Search')
+  }
+
+  await schedule('order/1')
+  await page.goto(shop.url())
+  await search('order.placed')
+  await shows(page, 'order/1')
+  await schedule('order/2')
+  await search('order.placed')
+  await shows(page, 'order/2')
+  say('the same search reads again')
+
+  const old = await holdRequest(page, 'events', () => search('nothing'))
+  await shows(page, 'Loading …')
+  assert.equal(await count(page, 'order/2'), 0)
+  await search('order/1')
+  await page.getByRole('cell', { name: 'order/1' }).waitFor()
+  await answer(page, old, FAILURE)
+  assert.equal(await count(page, FAILURE.json.error), 0)
+  say('a search shows neither the results nor the error of an older one')
+}
+
+/** The data of an event loads slowly, fails, and is read again. */
+export async function showData(page: Page): Promise<void> {
+  await using shop = await serveShop()
+  const id = await shop.world.write({ key: 'order/1', data: { city: 'Lima' } })
+  const visit = async (): Promise<void> => {
+    await page.goto(shop.url(`/events/${id}`))
+    await shows(page, 'Show the data')
+  }
+
+  await visit()
+  const slow = await holdRequest(page, 'event', () => press(page, 'Show the data'))
+  assert.equal(await count(page, 'not stored any more'), 0)
+  await shows(page, 'Loading …')
+  await answer(page, slow, FAILURE)
+  await shows(page, FAILURE.json.error)
+  await shows(page, 'The data could not be read. Click Refresh.')
+  await press(page, 'Refresh')
+  await shows(page, 'Lima')
+  say('data that is loading or could not be read is not called deleted')
+
+  await open(page, 'Overview')
+  await page.goBack()
+  await shows(page, 'Show the data')
+  const old = await holdRequest(page, 'event', () => press(page, 'Refresh'))
+  await press(page, 'Show the data')
+  await shows(page, 'Lima')
+  await answer(page, old, FAILURE)
+  assert.equal(await count(page, FAILURE.json.error), 0)
+  say('a late error of an older query is dropped')
+}
+
+/** Each list says that it loads. An older response never replaces a newer one, or stands for the next page. */
+export async function turnPages(page: Page): Promise<void> {
+  await using shop = await serveShop(() => {
+    throw permanentError('declined')
+  })
+  await shop.world.write({ key: 'order/1' })
+  await shop.world.run()
+  await page.goto(shop.url('/verify'))
+
+  for (const [screen, endpoint] of Object.entries({ Scheduled: 'timers', Retries: 'retries' })) {
+    const slow = await holdRequest(page, endpoint, () => open(page, screen))
+    await shows(page, 'Loading …')
+    await slow.continue()
+    await page.getByText('Loading …').waitFor({ state: 'detached' })
+  }
+
+  for (const response of [FAILURE, { json: { items: [], groups: [] } }]) {
+    await open(page, 'Retries')
+    await shows(page, 'is retrying or waiting')
+    const old = await holdRequest(page, 'dead-letters', () => open(page, 'Dead letters'))
+    await press(page, 'Refresh')
+    await shows(page, 'order/1')
+    await answer(page, old, response)
+    assert.deepEqual([await count(page, 'order/1'), await count(page, FAILURE.json.error)], [1, 0])
+  }
+  say('a request that a refresh has overtaken changes nothing')
+
+  const first = await holdRequest(page, 'dead-letters', () => press(page, 'Refresh'))
+  await answer(page, first, { json: { ...(await (await first.fetch()).json()), next: 'more' } })
+  const second = await holdRequest(page, 'dead-letters', () => page.getByRole('link', { name: 'Next page' }).click())
+  await answer(page, second, FAILURE)
+  await shows(page, FAILURE.json.error)
+  assert.equal(await count(page, 'order/1'), 0)
+  say('a page that fails does not show the rows of the page before')
+}
