@@ -138,8 +138,9 @@ function isComplete(
   target: Context['target'],
 ): boolean {
   const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
-  const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
-  return isWhole && summary.kept + discarded.length === 0 && !isElsewhere && ambiguous.length === 0
+  const foundNone = outcomes.length + discarded.length === 0
+  const isElsewhere = foundNone && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
+  return isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
 }
 
 function selectionHints(

@@ -88,7 +88,7 @@ it('`redrive --as` reports a dead letter that the new name has discarded, and it
   for (const flags of [[], [id], ['--yes'], ['--yes'], [id, '--yes']]) {
     const { code, out, err } = await redrive(...flags)
     const text = `${out} ${err}`.replace(/\s+/g, ' ')
-    expect(code).toBe(EXIT.incomplete)
+    expect(code).toBe(EXIT.ok)
     expect(text).toContain('; 1 left under the old name.')
     expect(text).toContain('`replay` with --handler shop/pay --with-discarded')
     expect(text).not.toMatch(/not selected|Nothing matches|No selected|do not run before/)
