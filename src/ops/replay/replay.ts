@@ -132,22 +132,23 @@ async function sendRecorded(
   // See "When a replay gets its round" in docs/internals/replay.md.
   const isProvisional = countsFirst(options) || (!missing && signal?.aborted === true)
   let record = await beginReplay(system, { ...request, again, isProvisional }, former)
-  if (isProvisional && record.ended === undefined) {
+  const { ended } = record
+  if (ended !== undefined) return { round: record.round, replayed: 0, left: 0, whole: true, ended }
+
+  if (isProvisional) {
     if (countsFirst(options)) await count(system, options, { ...sending, start: record.position })
     if (signal?.aborted) {
       const unchecked = undefinedIfEmpty(sending.unchecked)
-      return { round: record.round, replayed: 0, left: 0, whole: false, ...omitUndefined({ unchecked }) }
+      return { replayed: 0, left: 0, ...omitUndefined({ unchecked }), whole: false, round: record.round }
     }
-    // Without `again`, because a concurrent run may have finished this replay during the count.
+    // A concurrent run may have finished this replay during the count. This run then shares its round and its success,
+    // so it neither starts again nor reports `ended`.
     record = await beginReplay(system, { ...request, again: false }, former)
   }
 
-  const { round, ended } = record
-  if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
-
   const summary = await sendAll(system, options, { ...sending, record, start: record.position })
   if (summary.whole) await endReplay(system, record)
-  return { ...summary, round }
+  return { ...summary, round: record.round }
 }
 
 async function count(system: CheckedSystem, options: ReplayOptions, sending: SendContext): Promise<void> {

@@ -1,8 +1,17 @@
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../../../src/ops/index.ts'
 import { readUnfinished } from '../../../../src/ops/replay/unfinished.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { asks, precededBy } from '../../../support/faults/wire.ts'
+import {
+  asks,
+  atEachRequest,
+  followedBy,
+  precededBy,
+  refused,
+  unanswered,
+  type WireFault,
+} from '../../../support/faults/wire.ts'
 import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const COUNTING = { onCounted: () => {} }
@@ -94,7 +103,60 @@ it.each([
   }
   shop.operator.once(asks('Scan', shop.system.outboxTable), precededBy(runOther))
 
-  const { round, whole } = await replayLater(shop, options)
-  expect({ round, whole }).toEqual({ round: other?.round, whole: true })
+  // With `ended`, the CLI would exit with 1, and advise to repeat the replay.
+  const { round, whole, ended } = await replayLater(shop, options)
+  expect({ round, whole, ended }).toEqual({ round: other?.round, whole: true, ended: undefined })
   expect(shop.done.toSorted()).toEqual(['pay 1', 'pay 2'])
+})
+
+const repeated: WireFault = async (send) => {
+  await send()
+  return send()
+}
+
+it.each([
+  ['fails', refused('AccessDeniedException')],
+  ['loses its response', unanswered],
+  ['loses its response, and is repeated by the SDK', repeated],
+])('runs each event once if any request %s, and you run the replay again', async (_, fault) => {
+  const act = (shop: WiredShop): Promise<ReplaySummary> => replayLater(shop, COUNTING)
+  await atEachRequest(
+    openShop,
+    (shop) => shop.operator,
+    act,
+    async (shop, match, where) => {
+      shop.operator.once(match, fault)
+      await act(shop).catch(() => shop.run())
+      expect(await act(shop), where).toMatchObject({ whole: true })
+      expect(shop.done.toSorted(), where).toEqual(['pay 1', 'pay 2'])
+    },
+  )
+})
+
+it('shares its round with a run that starts before its first checkpoint', async () => {
+  const shop = await openShop()
+  let other: ReplaySummary | undefined
+  const runOther = async (): Promise<void> => {
+    await shop.run()
+    other = await replayLater(shop, COUNTING)
+  }
+  shop.operator.once(asks('SendMessageBatch'), followedBy(runOther))
+
+  const { round } = await replayLater(shop, COUNTING)
+  expect(other).toMatchObject({ round, whole: true })
+  expect(shop.done.toSorted()).toEqual(['pay 1', 'pay 2'])
+})
+
+it.each([
+  ['has finished', { ended: { N: '1' } }],
+  ['has interrupted', { afterPk: { S: 'G#shop/a' }, afterSk: { S: '0' } }],
+])('keeps the round of a canceled replay that an old release %s, which leaves `position` alone', async (_, left) => {
+  const shop = await openShop()
+  const { round } = await replayLater(shop, canceledAtCount())
+  const record = shop.outboxRows.items().find(({ pk }) => pk?.S === 'H#replay')
+  await shop.direct.dynamo.send(
+    new PutItemCommand({ TableName: shop.system.outboxTable, Item: { ...record, ...left } as never }),
+  )
+
+  expect(await replayLater(shop, COUNTING)).toMatchObject({ round, whole: true })
 })
