@@ -54,6 +54,30 @@ describe.each(Object.entries(CRASHES))('if a discarded event had crashed %s, `fo
   })
 })
 
+describe('right after a crash, while the lease still holds,', () => {
+  async function crash(): Promise<{ shop: WiredShop; id: string }> {
+    const shop = openWiredShop()
+    shop.handle = shop.crash
+    const id = await send(shop, '1')
+    await shop.deliver()
+    return { shop, id }
+  }
+
+  it('`forget` names the queue if it stops the event itself', async () => {
+    await expectRemnants((await crash()).shop, ['c.fifo'])
+  })
+
+  it('a discard hides the message from `forget`, but the consumer deletes it without a run', async () => {
+    const { shop, id } = await crash()
+    await discardEvent(shop, id)
+    const { remains } = await forget(shop.system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true })
+    expect(remains).toBeUndefined()
+
+    await shop.run(HOUR)
+    expect({ runs: shop.runs, places: shop.search('secret-1') }).toEqual({ runs: ['pay 1'], places: [] })
+  })
+})
+
 describe('although the queue has a backlog, `forget` names nothing for an event that was discarded', () => {
   it('while its handler was running', async () => {
     const shop = openWiredShop()
