@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, atEachRequest, readsIndex, refused } from '../../../support/faults/wire.ts'
 import { ANN, DAY, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 const BACK = { ...ANN, select: { handler: 'c/charge' }, as: 'c/pay' }
 
@@ -127,4 +129,53 @@ it('`redrive --as` warns that a replay would repeat the committed pages', async 
 
   const { warnings } = await redrive(shop.system, BACK)
   expect(warnings?.[0]).toContain('A replay repeats the pages that c/charge has committed.')
+})
+
+it('`redrive --as` reaches the rest of a group behind more discarded events than SQS shows at once', async () => {
+  const shop = open({ names: ['pay', 'charge'] })
+  shop.handle = () => Promise.reject(permanentError('refused'))
+  const ids = await shop.order(upTo(13), 'g')
+  await discard(shop.system, { ...WHY, select: { handler: 'c/pay', ids: ids.slice(0, 12) } })
+  shop.fix()
+
+  for (const dryRun of [true, false])
+    expect(await redrive(shop.system, { ...BACK, dryRun })).toMatchObject({ kept: 0, hidden: 0 })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 13'])
+})
+
+it('`redrive --as` resolves a dead letter if the new name has handled the event, and discarded only its replay', async () => {
+  const shop = open({ names: ['pay', 'charge'], handler: { maxAttempts: 1 } })
+  shop.failOnly('charge 1')
+  const [id] = await shop.order([1], 'g')
+  shop.failOnly('pay 1')
+  await replay(shop.system, { ...ANN, events: [{ id }], handlers: ['c/pay'] })
+  await shop.run()
+  await discard(shop.system, { ...WHY, select: { handler: 'c/pay' } })
+
+  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 1, left: 0 })
+  await shop.run(HOUR)
+  expect({ done: shop.done, listed: await shop.listed() }).toEqual({ done: ['pay 1'], listed: [] })
+})
+
+it('`redrive --as` does not lose the dead letter if one of its queries fails', async () => {
+  const arrange = async (): Promise<WiredShop> => {
+    const shop = open()
+    await shop.order([1])
+    await renameAndRollBack(shop)
+    return shop
+  }
+  const act = (shop: WiredShop): Promise<unknown> => redrive(shop.system, BACK)
+  await atEachRequest(
+    arrange,
+    (shop) => shop.operator,
+    act,
+    async (shop, match, where) => {
+      shop.operator.once(match, refused('InternalServerError'))
+      await act(shop).catch(() => {})
+      await shop.run(HOUR)
+      expect(await shop.listed(), where).toEqual(['1 dead'])
+    },
+    (request) => !asks('Query')(request) || readsIndex(request),
+  )
 })

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
-import { redrive, replay } from '../../../../src/ops/index.ts'
-import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
-import { ANN, fail, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { discard, forget, redrive, replay } from '../../../../src/ops/index.ts'
+import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
+import { ANN, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 const OPTIONS = { ignore: ['order.paid'] }
@@ -102,4 +102,20 @@ it('`redrive --as` runs the parked events of a replay in order, and without thei
   rename(shop)
   await redrive(shop.system, RENAME)
   await expectOneRun(shop, [1, 2, 3])
+})
+
+it.each<[string, (shop: WiredShop) => Promise<unknown>]>([
+  ['forgotten', (shop) => forget(shop.direct, { source: 'shop', key: '1' }, ANN)],
+  ['discarded', (shop) => discard(shop.direct, { ...WHY, select: { handler: 'c/pay' } })],
+])('`redrive --as` does not run a replay that is %s meanwhile', async (_, close) => {
+  const shop = openWiredShop(OPTIONS)
+  await failInReplay(shop)
+  rename(shop)
+  shop.operator.once(
+    asks('TransactWriteItems'),
+    precededBy(() => close(shop)),
+  )
+  await redrive(shop.system, RENAME)
+  await shop.run(HOUR)
+  expect({ done: shop.done, listed: await shop.listed() }).toEqual({ done: ['pay 1'], listed: [] })
 })
