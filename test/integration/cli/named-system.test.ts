@@ -67,6 +67,28 @@ it.each(['', ' '])('an empty name of the system (%j) selects nothing, and the er
   expect(await dead()).toEqual([])
 })
 
+it('`redrive --as` exits with 0 if it leaves its own dead letter, although another stage has a consumer of that name', async () => {
+  const handlers = ['pay', 'charge'].map((name) => on('order.placed', name, () => Promise.reject(permanentError('no'))))
+  const world = await startSystemWithCli(engine.client, { shop: { handlers }, green: { handlers: [fail] } })
+  const [shop, green] = world.system.consumers.map((one) => ({ kind: 'consumer', ...one, handler: 'function' }))
+  const outbox = { kind: 'outbox', relay: 'relay', sweeper: 'sweeper' }
+  await serveParameters({
+    'Blue-Depot/Outbox': { ...outbox, outboxTable: world.system.outboxTable, queues: [shop?.queueUrl] },
+    'Green-Depot/Outbox': { ...outbox, outboxTable: 'green-outbox', queues: [] },
+    'Blue-Shop/Consumer': { ...shop },
+    'Green-Shop/Consumer': { ...green, name: 'shop' },
+  })
+  await world.write({ key: '1' })
+  await world.run()
+  const discard = (handler: string) => type(`discard --handler ${handler} --reason test --yes ${BLUE}`)
+  const redrive = () => type(`redrive --handler shop/charge --as shop/pay --yes ${BLUE}`)
+
+  await discard('shop/pay')
+  expect(await redrive()).toMatchObject({ code: EXIT.ok, out: expect.stringContaining('1 left under the old name') })
+  await discard('shop/charge')
+  expect(await redrive()).toMatchObject({ code: EXIT.incomplete })
+})
+
 describe('two stages in one AWS account', () => {
   it("a malformed `queues` in the other stage's parameter neither stops a command nor widens it", async () => {
     const { dead } = await openAccount({ greenQueues: {} })

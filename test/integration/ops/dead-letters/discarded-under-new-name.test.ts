@@ -1,7 +1,8 @@
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, redrive, replay } from '../../../../src/ops/index.ts'
-import { asks, atEachRequest, readsIndex, refused } from '../../../support/faults/wire.ts'
+import { asks, atEachRequest, type Match, precededBy, readsIndex, refused } from '../../../support/faults/wire.ts'
 import { ANN, DAY, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
@@ -24,6 +25,14 @@ async function renameAndRollBack(shop: WiredShop, { discards = true } = {}): Pro
   await shop.run(HOUR)
   shop.deploy()
   shop.fix()
+}
+
+/** Has one dead letter of `charge`, whose event `pay` has discarded. */
+async function openDiscarded(): Promise<WiredShop> {
+  const shop = open()
+  await shop.order([1])
+  await renameAndRollBack(shop)
+  return shop
 }
 
 describe.each<[string, Options]>([
@@ -159,15 +168,9 @@ it('`redrive --as` resolves a dead letter if the new name has handled the event,
 })
 
 it('`redrive --as` does not lose the dead letter if one of its queries fails', async () => {
-  const arrange = async (): Promise<WiredShop> => {
-    const shop = open()
-    await shop.order([1])
-    await renameAndRollBack(shop)
-    return shop
-  }
   const act = (shop: WiredShop): Promise<unknown> => redrive(shop.system, BACK)
   await atEachRequest(
-    arrange,
+    openDiscarded,
     (shop) => shop.operator,
     act,
     async (shop, match, where) => {
@@ -178,4 +181,38 @@ it('`redrive --as` does not lose the dead letter if one of its queries fails', a
     },
     (request) => !asks('Query')(request) || readsIndex(request),
   )
+})
+
+const readsEvent = (shop: WiredShop): Match =>
+  asks('Query', shop.rows.items().find(({ sk }) => sk?.S === 'c/pay')?.['pk']?.S ?? '')
+
+it('the dry run of `redrive --as` says if it may not read the new name', async () => {
+  const shop = await openDiscarded()
+  shop.operator.always(readsEvent(shop), refused('AccessDeniedException'))
+
+  const { unchecked } = await redrive(shop.system, { ...BACK, dryRun: true })
+  expect(unchecked).toContainEqual(expect.stringContaining('whether the new name has discarded an event'))
+})
+
+it('`redrive --as` does not warn of a dead letter that is discarded meanwhile', async () => {
+  const shop = await openDiscarded()
+  const discardOld = (): Promise<unknown> => discard(shop.direct, { ...WHY, select: BACK.select })
+  shop.deadLetters.purge()
+  shop.operator.once(readsEvent(shop), precededBy(discardOld))
+
+  const { warnings = [] } = await redrive(shop.system, BACK)
+  expect(warnings.join()).not.toContain('has discarded')
+  expect(await shop.listed()).toEqual([])
+})
+
+it('a corrupt stored message does not stop the dry run of `redrive --as`', async () => {
+  const shop = await openDiscarded()
+  for (const item of shop.rows.items())
+    for (const [name, { B }] of Object.entries(item))
+      if (B !== undefined) {
+        const Item = { ...item, [name]: { B: Buffer.from('corrupt') } } as never
+        await shop.direct.dynamo.send(new PutItemCommand({ TableName: shop.ledgerTable, Item }))
+      }
+
+  expect(await redrive(shop.system, { ...BACK, dryRun: true })).toMatchObject({ planned: 1 })
 })

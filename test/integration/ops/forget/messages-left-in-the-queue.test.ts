@@ -78,6 +78,32 @@ describe('right after a crash, while the lease still holds,', () => {
   })
 })
 
+describe('`forget` names the queue if a discarded message stays invisible beyond its visibility timeout', () => {
+  it('for a backoff', async () => {
+    const backoff = { firstSeconds: 8 * 3600, capSeconds: 8 * 3600 }
+    const shop = openWiredShop({ handler: { maxAttempts: 3, backoff } })
+    const id = await send(shop, '1')
+    await shop.run(HOUR)
+    await discardEvent(shop, id)
+    await shop.run(HOUR)
+    await expectRemnants(shop, ['c.fifo'])
+  })
+
+  it('for a rate limit after a crash', async () => {
+    const rateLimit = { name: 'provider', runs: 1, perSeconds: 8 * 3600 }
+    const shop = openWiredShop({ visibilitySeconds: 60, handler: { maxAttempts: 3, rateLimit } })
+    shop.handle = shop.crash
+    const id = await send(shop, '1')
+    await shop.run(HOUR)
+    shop.skip(HOUR)
+    // The lease has expired by now. This delivery hides the message for five more minutes.
+    await shop.deliver()
+    await discardEvent(shop, id)
+    await shop.run(2 * MINUTE)
+    await expectRemnants(shop, ['c.fifo'])
+  })
+})
+
 describe('although the queue has a backlog, `forget` names nothing for an event that was discarded', () => {
   it('while its handler was running', async () => {
     const shop = openWiredShop()
