@@ -25,6 +25,8 @@ export type Mapping = {
   readonly functionMs?: number | undefined
   /** The longest wait after an empty poll. Raise it to speed up a test in which a group is blocked for hours. */
   readonly idlePollMs?: number
+  /** After an empty poll, waits until the queue changes or a message becomes visible. Days then pass at no cost. */
+  readonly longPolls?: boolean | undefined
   /** If false, the consumer is not allowed to exit its process, as when it runs in a server. */
   readonly canExit?: boolean | undefined
   /** Called with each batch, before the function is invoked. */
@@ -57,10 +59,11 @@ export function consume(simulator: Simulator, mapping: Mapping): void {
     next = Number.POSITIVE_INFINITY
     const messages = running < atOnce() ? queue.receive(batch()) : []
     if (messages.length > 0) invoke(messages)
-    plan(messages.length === 0 ? mapping.idlePollMs : undefined)
+    if (messages.length > 0) plan()
+    else plan(mapping.idlePollMs, mapping.longPolls)
   }
-  const plan = (withinMs = POLL_MS): void => {
-    const shows = queue.depth().visible > 0 ? scheduler.now() : queue.nextVisibleAt(scheduler.now())
+  const plan = (withinMs = POLL_MS, waitsForChange = false): void => {
+    const shows = queue.depth().visible > 0 && !waitsForChange ? scheduler.now() : queue.nextVisibleAt(scheduler.now())
     const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(randomAt('poll', queue.name, ++polls) * withinMs)
     if (at >= next) return
     next = at

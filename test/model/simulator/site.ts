@@ -1,5 +1,6 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { createConsumer } from '../../../src/consumer/consumer.ts'
+import type { Decode } from '../../../src/consumer/message.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
 import type { Handler, HandlerContext } from '../../../src/handler/define/handler.ts'
@@ -38,6 +39,8 @@ type SiteOptions = Partial<SimulatorOptions> & {
   readonly atOnce?: number
   readonly functionMs?: number
   readonly canExit?: boolean
+  readonly longPolls?: boolean
+  readonly decode?: Decode
   /** Uses a standard queue instead of a FIFO queue. */
   readonly isStandard?: boolean
   /** Stops the workers. */
@@ -69,6 +72,8 @@ export function openSite(options: SiteOptions) {
     atOnce = 2,
     functionMs,
     canExit,
+    longPolls,
+    decode,
     isStandard,
     signal,
     retentionSeconds = 1_209_600,
@@ -127,7 +132,9 @@ export function openSite(options: SiteOptions) {
   }
   const consumerOf = (process: Process) => {
     const parts = { ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) }
-    return runner === 'processOnce' ? createOnceLoop(parts, onceLease) : createConsumer({ ...parts, retentionSeconds })
+    return runner === 'processOnce'
+      ? createOnceLoop(parts, onceLease)
+      : createConsumer({ ...parts, retentionSeconds, ...(decode && { decode }) })
   }
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
   else
@@ -136,6 +143,7 @@ export function openSite(options: SiteOptions) {
       consumerOf,
       functionMs,
       canExit,
+      longPolls,
       batch: () => batch,
       atOnce: () => (isStalled?.() ? 0 : atOnce),
     })

@@ -1,0 +1,75 @@
+import { hasLetter, isActive, stateOf } from '../../../src/ledger/format/state.ts'
+import * as ops from '../../../src/ops/index.ts'
+import { MINUTE } from '../simulator/site.ts'
+import type { Command } from './plan.ts'
+import type { Name } from './record.ts'
+import { lanesOf, otherName, type World } from './world.ts'
+
+const by = 'me'
+
+/** Runs a command while the consumer goes on, and records which events the operator has given up. */
+export async function runCommand(world: World, command: Command): Promise<void> {
+  const { name } = world.deployed
+  const oldHandler = `c/${otherName(name)}`
+  const redrive = async (select: ops.Selection, rename = {}): Promise<void> =>
+    void (await world.operate((system) => ops.redrive(system, { select, by, ...rename })))
+  switch (command.do) {
+    case 'redrive all':
+      return redrive({ all: true })
+    case 'redrive --as':
+      await letOldVersionStop(world)
+      return redrive({ handler: oldHandler }, { as: `c/${name}` })
+    case 'discard old retries':
+      await letOldVersionStop(world)
+      return discardOldRetries(world, oldHandler)
+    default: {
+      const letters = (await listLetters(world)).filter(({ state }) => state !== 'parked')
+      const letter = letters[command.letter % letters.length]
+      if (letter === undefined) return
+      const select = { ids: [letter.id], handler: letter.handler }
+      if (command.do === 'redrive one') return redrive(select)
+      await world.operate((system) => ops.discard(system, { select, by, reason: 'not needed' }))
+      for (const lane of lanesOf(letter.handler)) world.eventOf(letter.id).closed.add(lane)
+    }
+  }
+}
+
+export async function listLetters({ operate }: World): Promise<readonly ops.DeadItem[]> {
+  return (await operate((system) => ops.listDeadLetters(system))).items
+}
+
+function letOldVersionStop({ plan, deployed, scheduler, pass }: World): Promise<unknown> {
+  return pass(Math.max(0, deployed.renamedAt + plan.functionSeconds * 1000 + MINUTE - scheduler.now()))
+}
+
+/** The last step of a rename. The operator spares rows with a stored message, which only `redrive --as` moves. */
+async function discardOldRetries(world: World, handler: string): Promise<void> {
+  const { items } = await world.operate((system) => ops.listRetries(system, {}))
+  const isLeftover = (id: string): boolean =>
+    world.rows().some((row) => row.id === id && row.name === handler && !hasLetter(row))
+  const ids = items.filter((item) => item.handler === handler && isLeftover(item.id)).map(({ id }) => id)
+  if (ids.length === 0) return
+  await world.operate((system) =>
+    ops.discard(system, { select: { ids, handler }, retrying: true, by, reason: 'renamed' }),
+  )
+  for (const id of ids) world.eventOf(id).discardedUnder.add(handler)
+}
+
+/** Deploys the handler `main` under its other name, whether or not the queue is empty. */
+export function rename(world: World): void {
+  const { deployed, eventIn, eventOf } = world
+  deployed.name = otherName(deployed.name)
+  deployed.renamedAt = world.scheduler.now()
+  const queued = world.undeleted().flatMap(({ body, isRedriven }) => (isRedriven ? [] : eventIn(body)))
+  const unread = world.rows().flatMap((row) => (row.name === 'c/-' && hasLetter(row) ? eventOf(row.id) : []))
+  for (const event of [...queued, ...unread]) {
+    event.spansRename = true
+    // The message comes back to a name under which the operator has discarded the event.
+    if (event.discardedUnder.has(`c/${deployed.name}`)) event.closed.add('main')
+  }
+
+  const rowsOf = (name: Name) => world.rows().filter((row) => row.name === `c/${name}`)
+  const unstored = rowsOf(otherName(deployed.name)).filter((row) => isActive(row) && !hasLetter(row))
+  for (const row of rowsOf(deployed.name))
+    if (stateOf(row) === 'moved' && unstored.some(({ id }) => id === row.id)) eventOf(row.id).wasMovedAway = true
+}

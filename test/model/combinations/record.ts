@@ -1,0 +1,29 @@
+import type { Lane, Plan, Write } from './plan.ts'
+
+export type Name = 'main' | 'renamed'
+
+/** An event, with the model's own record of what has happened to it. */
+export type Written = Write & {
+  readonly id: string
+  readonly name: string
+  /** How often each handler has begun the event's last page. */
+  readonly troubles: Record<Lane, number>
+  /** The handlers for which an operator has given the event up. */
+  readonly closed: Set<Lane>
+  /** The old names under which an operator has discarded a leftover retry. The new name still owes the event. */
+  readonly discardedUnder: Set<string>
+  /** Whether the event's first message was in the queue during a rename. */
+  spansRename: boolean
+  /** Whether `decode` has failed for one of the event's messages. */
+  wasUnread: boolean
+  /** Whether a rollback came after `redrive --as`, while the event's only copy was in the queue or under `c/-`. */
+  wasMovedAway: boolean
+}
+
+/** What is deployed, and which events were written. */
+export type Facts = {
+  readonly plan: Plan
+  readonly deployed: { name: Name; renamedAt: number; isDecodeBroken: boolean }
+  readonly events: Written[]
+  readonly eventNamed: (name: string) => Written
+}
