@@ -93,6 +93,15 @@ const EXPIRING = 'the event waited so long that SQS was about to delete it'
 const skipping = new WeakMap<Registry, Map<string, number>>()
 
 /**
+ * Whether an earlier delivery has run the event, but was probably cut short. A handler can hang after its commit, and
+ * one that ignores its timeout ends the process after its failure is stored.
+ */
+function wasInterrupted(outcome: TaskOutcome): boolean {
+  if (outcome.status === 'exhausted') return outcome.isLeftOver === true
+  return outcome.status === 'suspect' || outcome.status === 'done'
+}
+
+/**
  * Runs a handler. If the event needs a retry but SQS is about to expire its message, dead-letters the event instead.
  *
  * Each expiring event normally gets one last handler call. If those calls hang, they take so long that SQS deletes the
@@ -121,7 +130,7 @@ export async function runBeforeRetention(
 
   const now = clock.now()
   const ranMs = now - begun
-  groupState.isTooSlow ||= isLast && (outcome.status === 'suspect' || ranMs >= HUNG_MS)
+  groupState.isTooSlow ||= isLast && (wasInterrupted(outcome) || ranMs >= HUNG_MS)
   const isDueAtOnce = outcome.status === 'retry' && outcome.due <= now
   if (isLast && (outcome.status === 'suspect' || isDueAtOnce)) return giveUp()
 

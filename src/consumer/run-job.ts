@@ -39,7 +39,7 @@ export type MessageContext = {
     /** True once a handler has finished one of the group's events, or has committed a page of work for one. */
     hasProgressed: boolean
     hasUsedTime: boolean
-    /** True once a message's last delivery before its expiry has met a crashed or slow call. */
+    /** True once a message's last delivery before its expiry has met an interrupted or slow call. */
     isTooSlow: boolean
   }
   /**

@@ -173,7 +173,7 @@ async function notClaimed(
       return outcome
     case 'exhausted':
       if (outcome.crashed || outcome.exhausted.status === 'alone') telemetry.count('crashed')
-      return outcome
+      return { ...outcome, isLeftOver: true }
     case 'unavailable':
       await releaseFailedClaim(dependencies, task, outcome)
       return retryAfterOutage(dependencies, task, outcome)

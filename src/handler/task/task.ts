@@ -128,8 +128,11 @@ export type TaskOutcome =
   | Retry
   /** The event may have crashed a process or blocked its event loop, so it must be retried in isolation. */
   | { readonly status: 'suspect' }
-  /** All attempts are used up. The caller must dead-letter the event, then mark the ledger row as dead. */
-  | { readonly status: 'exhausted'; readonly exhausted: ExhaustedRow }
+  /**
+   * All attempts are used up. The caller must dead-letter the event, then mark the ledger row as dead. `isLeftOver` is
+   * set if the last attempt belongs to an earlier delivery.
+   */
+  | { readonly status: 'exhausted'; readonly exhausted: ExhaustedRow; readonly isLeftOver?: true }
 
 export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
   const { name, maxAttempts, backoff, holds, version } = job

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { redrive } from '../../../src/ops/index.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
@@ -19,6 +20,15 @@ const crash = (shop: WiredShop): Promise<never> => shop.crash()
 function hang(shop: WiredShop): Promise<never> {
   shop.skip(TIMEOUT)
   return shop.crash()
+}
+
+/** Lets the handler's timeout and its grace period pass, and never returns. */
+async function ignoreTimeout(shop: WiredShop, timeoutMs: number): Promise<never> {
+  await turn()
+  shop.skip(timeoutMs)
+  await turn()
+  shop.skip(2000)
+  return new Promise(() => {})
 }
 
 /** Receives the next batch as a function does that fails before it calls the consumer. */
@@ -102,6 +112,39 @@ describe('a backlog of one group near the end of the retention period', () => {
 
     await shop.run(DAY)
     expect(await recover(shop)).toEqual(keysUpTo(100))
+  })
+
+  it.each([1, 8])(
+    'loses none of 100 events that ignore their `timeoutSeconds`, with %i attempts',
+    async (maxAttempts) => {
+      const handler = { maxAttempts, timeoutSeconds: 300 }
+      const shop = await openBacklog(100, 13.8, { handler, canExit: true })
+      shop.handle = () => ignoreTimeout(shop, 300_000)
+
+      await shop.run(DAY)
+      expect(shop.runs).toHaveLength(10)
+      expect(await recover(shop)).toEqual(keysUpTo(100))
+    },
+  )
+
+  it('loses none of 100 events that hang after their commit', async () => {
+    const shop = await openBacklog(100, 13.3)
+    shop.handle = ({ ctx }) => ctx.commit([]).then(() => hang(shop))
+
+    await shop.run(DAY)
+    await recover(shop)
+    expect(shop.runs).toEqual(expect.arrayContaining(keysUpTo(100).map((key) => `pay ${key}`)))
+    expect(shop.runs).toHaveLength(100)
+  })
+
+  it('still calls the handler for the events behind one that fails its last attempt at once', async () => {
+    const shop = await openBacklog(3, 13.9, { handler: { maxAttempts: 1 } })
+    receiveInVain(shop)
+    shop.failOnly('pay 1')
+
+    await shop.run(DAY)
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual(['1 dead'])
   })
 
   it('loses none of the 99 events behind a long job in pages, and a redrive continues that job', async () => {

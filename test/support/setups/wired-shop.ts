@@ -2,6 +2,7 @@ import { gunzipSync } from 'node:zlib'
 import type { Clock } from '../../../src/base/clock.ts'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
 import { type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
+import { EXIT_HOOK_KEY } from '../../../src/consumer/exit.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event, NewEvent } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
@@ -47,6 +48,8 @@ type Options = Deployment & {
   readonly visibilitySeconds?: number
   /** The timeout of the functions. Default: a minute. */
   readonly timeoutMs?: number
+  /** As on Lambda, the consumer can end its process. */
+  readonly canExit?: boolean
   /** Without it, each random number is 0.5. */
   readonly seed?: number
   readonly fakeDynamo?: FakeDynamoOptions
@@ -80,6 +83,7 @@ export function openWiredShop({
   fifo = true,
   visibilitySeconds = 1800,
   timeoutMs = MINUTE,
+  canExit = false,
   seed,
   fakeDynamo,
   ...firstDeployment
@@ -98,7 +102,10 @@ export function openWiredShop({
   const log = (message: string, fields = {}): void => void logs.push({ message, ...fields })
   const common = { clock, logger: { info: log, warn: log, error: log } }
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable, clock })
-  const context = { getRemainingTimeInMillis: () => timeoutMs }
+  const context = {
+    getRemainingTimeInMillis: () => timeoutMs,
+    ...(canExit && { [Symbol.for(EXIT_HOOK_KEY)]: (): void => void shop.crash() }),
+  }
 
   const parts = names.map((name) => {
     const create = (queueName: string, retention = 1_209_600) =>
