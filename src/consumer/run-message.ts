@@ -110,10 +110,10 @@ async function closeMoved(
   } = message.rerun
   if (id === message.id && jobs.some((job) => job.name === name)) return undefined
   // An unparsable message has not reached its handler. Its new dead letter is `<consumer>/-`, whose redrive skips every
-  // handler with a closed row. So the handler's own dead letter must stay open.
-  if (!message.content.ok && name !== `${dependencies.registry.name}/-`) return undefined
+  // handler with a closed row. So the handler's own dead letter must normally stay open.
+  const isUnparsed = !message.content.ok && name !== `${dependencies.registry.name}/-`
 
-  const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round).catch(unavailable)
+  const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round, isUnparsed).catch(unavailable)
   if (!failed) return undefined
   reportUnavailable(dependencies, failed, { eventId: message.id, handler: name })
   return dueAfterOutage(dependencies, message.receiveCount)

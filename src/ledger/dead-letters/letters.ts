@@ -23,6 +23,7 @@ import {
   isTombstone,
   readHold,
   readItems,
+  readLetter,
   readPosition,
   readRows,
 } from '../store/dynamo-reads.ts'
@@ -57,8 +58,11 @@ export type Letters = {
   /**
    * Marks a dead letter's ledger row as moved, so that it is no longer listed. Call it after the redriven event has run
    * under another id or handler name, and therefore has a new ledger row.
+   *
+   * With `isUnparsed`, the handler has not run. The row is then closed only if its id comes from the SQS message id,
+   * because no later message can have that id again.
    */
-  readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
+  readonly closeMoved: (key: LedgerKey, round: number, isUnparsed?: boolean) => Promise<void>
   /**
    * Adds the event to the end of its group's waiting list, if a dead letter has blocked the group (`onDeadLetter:
    * 'hold'`). Does nothing for a duplicate of an event that is finished or already waiting. If a replayed event is
@@ -169,6 +173,11 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
   const forgetting = (found: RowAndHold): readonly ItemChange[] =>
     toClosed(found, { as: 'forgotten', now: clock.now() })
 
+  const hasIdOfSqs = async (key: LedgerKey): Promise<boolean> => {
+    const letter = await readLetter(table, key)
+    return letter !== undefined && key.id.includes(letter.messageId)
+  }
+
   const head: Letters['head'] = async (hold) =>
     hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
 
@@ -227,10 +236,11 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
         if (!isDone(row) || !hasLetter(row)) return [undefined]
         return [undefined, finishLetter({ ...key, row }, clock.now())]
       }),
-    closeMoved: (key, round) =>
+    closeMoved: (key, round, isUnparsed = false) =>
       settle(async () => {
         const [row] = await readRows(table, [key])
         if (row === undefined || !isGivenUp(row) || row.round >= round) return [undefined]
+        if (isUnparsed && !(await hasIdOfSqs(key))) return [undefined]
         return [undefined, toClosed({ ...key, row }, { as: 'moved', now: clock.now() })]
       }),
     park,

@@ -62,6 +62,12 @@ async function wholeLetter(table: LedgerTable, key: LedgerKey, first: Item = {})
   }
 }
 
+/** Reads the stored message of a dead or parked event. */
+export async function readLetter(table: LedgerTable, key: LedgerKey): Promise<Letter | undefined> {
+  const [first] = await readItems(table, [partKey(key, 0)])
+  return wholeLetter(table, key, first)
+}
+
 export const isTombstone = (item: Item | undefined): boolean => item?.['forgotten'] !== undefined
 
 export async function isForgotten(table: LedgerTable, id: string): Promise<boolean> {

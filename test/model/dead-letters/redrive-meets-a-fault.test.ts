@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/message.ts'
 import { on } from '../../../src/handler/define/handler.ts'
-import { discard, redrive } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 type HandlerOptions = NonNullable<Parameters<typeof on>[3]>
 
@@ -77,21 +77,17 @@ describe('a dead letter of another producer', () => {
       expect(await shop.listed()).toEqual([])
     })
 
-    it.each(['c/pay', 'c/-'])(
-      'is listed twice if that redrive came from the AWS console, and runs once after a discard of %s',
-      async (handler) => {
-        const shop = await openDead(['a'], { decode: byMessageId })
-        shop.deploy({ decode: throwing })
-        shop.moveCopies()
-        await shop.run(HOUR)
-        expect(await shop.listed()).toHaveLength(2)
+    it('is listed and handled once if that redrive came from the AWS console', async () => {
+      const shop = await openDead(['a'], { decode: byMessageId })
+      shop.deploy({ decode: throwing })
+      shop.moveCopies()
+      await shop.run(HOUR)
+      expect(await shop.listed()).toHaveLength(1)
 
-        await discard(shop.system, { ...WHY, select: { handler } })
-        await redriveWith(shop, byMessageId)
-        expect(shop.done).toEqual(['pay a'])
-        expect(await shop.listed()).toEqual([])
-      },
-    )
+      await redriveWith(shop, byMessageId)
+      expect(shop.done).toEqual(['pay a'])
+      expect(await shop.listed()).toEqual([])
+    })
   })
 
   it('keeps its place in a held group while `decode` throws', async () => {
