@@ -15,7 +15,7 @@ const PARAMETER = /[?&][^\s&#"<>]*[^\s&#"<>'`.,:;)}\\…]/g
 /** A parameter's name. The closing bracket of a nested name, such as `auth[token]`, is not captured. */
 const NAME = /[?&;]([\w.%[\]-]+?)(?:\]|%5D)?=(?=.)/gi
 /** The URL in the message of Node's `fetch`. */
-const UNPARSED_URL = /(?<=Failed to parse URL from )\S+/g
+const UNPARSED_URL = /(?<=Failed to parse URL from ) *\S+/g
 /**
  * The user and password of an invalid URL. Both the password and the path can contain `@`. So the password ends at the
  * first `@` that precedes a host with a dot or a port, and otherwise at the last one.

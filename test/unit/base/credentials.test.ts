@@ -28,6 +28,7 @@ it.each([
   'https://LOGIN@payments',
   'https://LOGIN@[::1]:8443/v1',
   '//LOGIN@pay.example',
+  ' https://LOGIN@pay.example',
   'https://LOGIN@pay.example/v1: tell ada@example.com',
 ])('hides an unescaped password that fetch could not parse, and keeps the rest of %s', (url) => {
   const hidden = UNPARSED + url.replace('LOGIN', '[hidden]')
