@@ -1,6 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { redrive } from '../../../src/ops/index.ts'
+import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { asks } from '../../support/faults/wire.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const TIMEOUT = 15 * MINUTE
@@ -20,6 +21,18 @@ const crash = (shop: WiredShop): Promise<never> => shop.crash()
 function hang(shop: WiredShop): Promise<never> {
   shop.skip(TIMEOUT)
   return shop.crash()
+}
+
+/** Returns a handler whose concurrent calls all hang until the same timeout. */
+function hangTogether(shop: WiredShop): () => Promise<never> {
+  let isHanging = false
+  return async () => {
+    if (isHanging) return new Promise(() => {})
+    isHanging = true
+    await turn()
+    isHanging = false
+    return hang(shop)
+  }
 }
 
 /** Lets the handler's timeout and its grace period pass, and never returns. */
@@ -223,5 +236,94 @@ describe('a backlog of one group near the end of the retention period', () => {
     await shop.run(DAY)
     expect(shop.done).toEqual(['pay 1', ...Array(20).fill('pay 2'), 'pay 3'])
     expect(await shop.listed()).toEqual([])
+  })
+})
+
+describe('the last delivery before the end of the retention period', () => {
+  it.each([
+    ['a first delivery finishes a job in pages', false, 20, []],
+    ['a redelivery ends a job after one page, however short', true, 1, ['1 dead']],
+  ])('%s', async (_, isRedelivered, pages, listed) => {
+    const shop = await openBacklog(2, 13.9)
+    if (isRedelivered) receiveInVain(shop)
+    shop.handle = (run) => run.event.key === '1' && commitPage(shop, run, 20, 100)
+
+    await shop.run(DAY)
+    expect(shop.runs).toEqual([...Array(pages).fill('pay 1'), 'pay 2'])
+    expect(await shop.listed()).toEqual(listed)
+  })
+
+  it('is not assumed if the message is older than the configured retention', async () => {
+    const shop = await openBacklog(1, 5)
+    shop.deploy({ retentionSeconds: 4 * 86_400 })
+    shop.handle = () => shop.runs.length === 1 && crash(shop)
+
+    await shop.run(DAY)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('spares a younger event of a slow group', async () => {
+    const shop = await openBacklog(2, 13.9)
+    await shop.write({ key: 'young', group: 'g' })
+    await shop.relayPending()
+    receiveInVain(shop)
+    shop.handle = () => shop.skip(2000)
+
+    await shop.run(DAY)
+    expect(shop.done).toEqual(['pay 1', 'pay young'])
+    expect(await shop.listed()).toEqual(['2 dead'])
+  })
+
+  it('ignores a slow call that began before the last 2 %', async () => {
+    const shop = await openBacklog(2, 13.719)
+    receiveInVain(shop)
+    shop.handle = () => shop.skip(2 * MINUTE)
+
+    await shop.run(DAY)
+    expect(shop.done).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('keeps the reason why a message cannot be parsed', async () => {
+    const shop = await openBacklog(1, 0)
+    shop.send('{', 'shop/g')
+    shop.skip(13.9 * DAY)
+    receiveInVain(shop)
+    shop.handle = () => shop.skip(2000)
+
+    await shop.run(DAY)
+    const { items } = await listDeadLetters(shop.direct)
+    expect(JSON.stringify(items)).toContain('JSON')
+    expect(JSON.stringify(items)).not.toContain('waited so long')
+  })
+
+  it('does not retry a crashed event for the sake of a younger one that was claimed early', async () => {
+    const shop = await openBacklog(1, 1)
+    await shop.write({ key: '2', group: 'g' })
+    await shop.relayPending()
+    const Item = { pk: { S: 'receipt' }, sk: { S: '-' } }
+    shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: shop.ledgerTable, Item } }])
+    shop.consumer.once(asks('TransactWriteItems', '"done"'), () => turn().then(() => crash(shop)))
+    await shop.deliver()
+    expect(shop.rows.items().filter(({ status }) => status?.S === 'running')).toHaveLength(2)
+
+    shop.skip(12.9 * DAY)
+    await shop.run(DAY)
+    expect(shop.runs).toEqual(['pay 1', 'pay 2'])
+    expect(await shop.listed()).toEqual(['1 dead'])
+  })
+
+  it.each([
+    ['a standard queue', { fifo: false }, () => undefined],
+    ['five groups', {}, (key: string) => `g${Number(key) % 5}`],
+    ['two handlers', { names: ['pay', 'ship'] }, () => 'g'],
+  ])('loses none of 40 events that hang, with %s', async (_, options, groupOf) => {
+    const shop = await openBacklog(0, 0, options)
+    for (const key of keysUpTo(40)) await shop.write({ key, group: groupOf(key) })
+    await shop.relayPending()
+    shop.skip(13.9 * DAY)
+    shop.handle = hangTogether(shop)
+
+    await shop.run(DAY)
+    expect(await recover(shop)).toEqual(expect.arrayContaining(keysUpTo(40)))
   })
 })

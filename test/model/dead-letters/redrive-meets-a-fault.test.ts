@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/message.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { redrive } from '../../../src/ops/index.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 type HandlerOptions = NonNullable<Parameters<typeof on>[3]>
@@ -77,8 +78,9 @@ describe('a dead letter of another producer', () => {
       expect(await shop.listed()).toEqual([])
     })
 
-    it('is listed and handled once if that redrive came from the AWS console', async () => {
+    it.each([false, true])('runs once if that redrive came from the AWS console (a write fails: %s)', async (fails) => {
       const shop = await openDead(['a'], { decode: byMessageId })
+      if (fails) shop.consumer.once(asks('TransactWriteItems', '"moved"'), refused('AccessDeniedException'))
       shop.deploy({ decode: throwing })
       shop.moveCopies()
       await shop.run(HOUR)
@@ -88,6 +90,33 @@ describe('a dead letter of another producer', () => {
       expect(shop.done).toEqual(['pay a'])
       expect(await shop.listed()).toEqual([])
     })
+  })
+
+  it('stays listed under its handler while `decode` throws, also if the ledger has not stored its message', async () => {
+    const shop = await openDead([])
+    shop.deploy({ withoutLetters: true })
+    shop.failOnly('pay a')
+    shop.send('a', 'g')
+    await shop.run()
+
+    shop.deploy({ decode: throwing })
+    shop.moveCopies()
+    await shop.run(HOUR)
+    expect(shop.rows.items().find(({ sk }) => sk?.S === 'c/pay')?.['status']).toEqual({ S: 'dead' })
+  })
+
+  it('is listed once at each step if it had no handler, and `decode` throws in between', async () => {
+    const unknown: Decode = (key) => ({ id: key, key, source: 'old', type: 'unknown', data: null })
+    const shop = await openDead(['a'], { decode: unknown })
+    await shop.run(HOUR)
+    for (const decode of [throwing, unknown]) {
+      await redriveWith(shop, decode)
+      expect(await shop.listed()).toHaveLength(1)
+    }
+
+    await redriveWith(shop, working)
+    expect(shop.done).toEqual(['pay a'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('keeps its place in a held group while `decode` throws', async () => {
