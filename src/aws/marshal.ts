@@ -207,7 +207,7 @@ export function unmarshalNative(item: AttributeItem, options: UnmarshallOptions 
 }
 
 /** Stands in for the SDK's `NumberValue`. Unlike a plain object, it is written back as a number, and not as a map. */
-class WrappedNumber {
+export class WrappedNumber {
   /** A document client recognizes only its own `NumberValue`, but stores any class of this name by its `toString`. */
   static readonly name: string = 'Number'
   value: string

@@ -1,4 +1,5 @@
 import { types } from 'node:util'
+import { WrappedNumber } from '../aws/marshal.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isObject, isPlain } from '../base/members.ts'
 
@@ -84,6 +85,7 @@ function write(given: unknown, position: Position): string | undefined {
   if (isObject(given)) {
     if (isPlain(given) && (given as { toJSON?: unknown }).toJSON === undefined) return writeObject(given, position)
     if (ArrayBuffer.isView(given) || types.isAnyArrayBuffer(given)) throw refused(path, 'bytes', 'base64 text')
+    if (given instanceof WrappedNumber) throw refused(path, 'a wrapped number', 'its `value`, or Number(value)')
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
 
     const { toJSON } = given as { toJSON?: unknown }

@@ -71,6 +71,16 @@ describe.each([false, true])('with wrapNumbers, and convertClassInstanceToMap: %
     }
   })
 
+  it('an event cannot have such a number in its data, where it would become an object', async () => {
+    const { left } = await fromFailedCondition({ left: 7 })
+    const publish = (data: object) => outbox.transact({ events: [{ source: 'shop', type: 'counted', data }] })
+    await expect(publish({ left })).rejects.toMatchObject({
+      code: 'INVALID_EVENT',
+      details: { path: 'events[0].data.left' },
+    })
+    expect((await publish({ left: Number(left) })).events).toMatchObject([{ inserted: true }])
+  })
+
   it('`value` can be read, cloned, serialized and assigned', async () => {
     const item = await fromFailedCondition({ left: 7 })
     expect([item.left.value, `${item.left}`, Number(item.left)]).toEqual(['7', '7', 7])
