@@ -118,7 +118,7 @@ export function forgetCommand(io: Io): Command {
 }
 
 const ABOUT_TIMERS =
-  '! Timers and scheduled events have no group, so --group misses those that a producer wrote. Find them with `search --data --scan --json`, and erase each with `forget <id> --related --scan --undelivered`.'
+  '! Timers and scheduled events have no group, so --group misses those that a producer wrote. Find them in every source with `search --data --scan --json`. Look up a timer that has fired with `show <source> --timer <name>` too. Then erase each with `forget <id> --related --scan --undelivered`.'
 
 const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
 

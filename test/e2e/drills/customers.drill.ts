@@ -114,7 +114,11 @@ it.each([
   const next = await drill.read('operate/forget.md')
   const { words } = await next('forget shop --group')
   const [, search = '', erase = ''] = /have no group.*?`(search .*?)`.*?`(forget .*?)`/.exec(words) ?? []
-  expect(await readFile('docs/operate/forget.md', 'utf8')).toContain(`Erase each with \`${erase}\``)
+  const [, show = ''] = /every source.*?`(show .*?)`/.exec(words) ?? []
+  const lookUp = show.replace('<source>', 'shop').replace('<name>', 'win-back/customer-9')
+  const page = await readFile('docs/operate/forget.md', 'utf8')
+  expect(page).toContain(`Erase each with \`${erase}\``)
+  expect(page).toContain(`as in \`${lookUp}\``)
   if (follows) {
     const events: { id: string; body?: string }[] = JSON.parse((await next('search')).out).events
     expect(JSON.parse((await drill.type(search)).out).events).toEqual(events)
