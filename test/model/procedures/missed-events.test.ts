@@ -44,10 +44,11 @@ describe('a handler has paid and then thrown, two days before the recovery from 
     await release(shop, [pay])
 
     const page = await shop.read(`${PAGE}#roll-back`, { '2h': deployedAt })
-    page.says('the dry run of `discard --handler shop/send-confirmation --retrying` lists them')
+    const list = 'discard --handler shop/send-confirmation --retrying --reason "already done"'
+    page.says(`the dry run of \`${list}\` lists them`)
     page.says("Use the handler's own name, even if the event is also a dead letter under `shop/-`")
     const begun = idOf(shop, 'begun')
-    const listed = await page.type('discard --handler shop/send-confirmation --retrying --reason paid')
+    const listed = await page.type(list)
     expect(listed.out).toContain(begun)
     expect(listed.out).not.toContain(idOf(shop, 'missed'))
     if (discardsUnder) await page.type(`discard ${begun} --handler ${discardsUnder} --retrying --reason paid --yes`)
@@ -108,6 +109,9 @@ describe.each([
 
   it('each order is paid once if that handler is left out, although `verify` counts its events as skipped', async () => {
     const { shop } = await moveThePayment()
+    expect((await shop.type('verify --after-seconds 60', 'any')).words).toContain('"Events that verify cannot follow"')
+    const named = await shop.read('operate/lost-events.md#events-that-verify-cannot-follow')
+    named.says('Leave out a handler whose work [another version did elsewhere]')
     expect(await shop.finish()).toEqual({ verify: [expect.stringContaining('shop/send-confirmation skipped')] })
   })
 

@@ -101,7 +101,7 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   await shop.pass(3 * MINUTE, 1)
   const page = await shop.read(`${PAGE}#roll-back`, names)
   page.says('leave out a handler whose work the older version did elsewhere')
-  page.says('do the same for that handler, with `--type`')
+  page.says('repeat step 4 for that handler, with `--type`')
   await page.next('replay')
   const { late, ...rest } = await shop.finish()
   expect(kindsOf(late)).toEqual(['survey'])
