@@ -19,6 +19,9 @@ const LONG = 'long'.repeat(200)
 /** The sample's names for the event and the handler of the runbook's fan-out. */
 const FAN_OUT = { 'campaigns spring': 'shop order/20', 'mail/send': 'shop/send-confirmation' }
 
+/** For the pages that print a redrive only as a dry run. */
+const CONFIRMED = { ' redrive ': ' redrive --yes ' }
+
 /** Follows the pages for operators, each section when something is wrong that it is about. */
 export async function followPagesForOperators(shop: string): Promise<void> {
   await followAboutDeadLetters(shop)
@@ -48,8 +51,8 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
     'outbox-sweeper': await output('Sweeper'),
   })
-  await follow('docs/reference/deployment.md#split-a-handlers-events-by-time', shop, { 'mail/': 'shop/' })
-  await follow('docs/guides/changes.md', shop)
+  await follow('docs/reference/deployment.md#split-a-handlers-events-by-time', shop, { ...CONFIRMED, 'mail/': 'shop/' })
+  await follow('docs/guides/changes.md', shop, CONFIRMED)
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }
