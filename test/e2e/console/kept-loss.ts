@@ -7,6 +7,12 @@ import { checkAll, examine, open, press, say, shows } from './kit.ts'
 const BANNER = /a check on this page has found 1 delivery unaccounted/i
 const KEPT = 'It stays here until a whole check of events of any age finds no loss.'
 
+/** Turns off the poll of every 30 seconds, so that only the end of a check can update the banner. */
+const WITHOUT_SLOW_POLLS = `{
+  const later = setTimeout
+  globalThis.setTimeout = (run, ms, ...rest) => (ms >= 30000 ? 0 : later(run, ms, ...rest))
+}`
+
 /** A check finds a lost event. Later checks run, are stopped, fail, or skip it. Then the user follows the advice. */
 export async function keepLoss(page: Page): Promise<void> {
   await using shop = await serveShop()
@@ -27,6 +33,7 @@ export async function keepLoss(page: Page): Promise<void> {
     await shows(page, 'order/17')
   }
 
+  await page.addInitScript(WITHOUT_SLOW_POLLS)
   await page.goto(shop.url('/verify'))
   await checkAll(page, 'order/17')
 

@@ -4,6 +4,7 @@ import { serveConsole } from '../../../src/console/serve.ts'
 import type { ApiResponses } from '../../../src/console/views/api.ts'
 import type { RootCause } from '../../../src/console/views/root-causes.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
+import { through } from '../../support/faults/through.ts'
 import { ANN, LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
 
 const host = '127.0.0.1:4870'
@@ -164,6 +165,46 @@ describe('a loss that the console has found', () => {
     await ended()
     expect(await banner()).toEqual(THREE)
     expect((await ask('verify')).body.earlier).toMatchObject([{ afterSeconds: 0, result: { unaccounted: 3 } }])
+  })
+
+  it('is listed only once while its check is the latest', async () => {
+    const { ask } = await findLoss()
+    expect((await ask('verify')).body).toEqual({ run: expect.objectContaining({ afterSeconds: 0 }) })
+  })
+
+  it('stays after a stopped check, even if the check that found it was stopped too', async () => {
+    const world = await startSystemWithVerifier()
+    for (const key of ['1', '2', '3']) await world.lose({ key })
+    let stopsAt = 'BatchGetItem'
+    const dynamo = through(world.system.dynamo, async ({ name }, send) => {
+      if (name === stopsAt) await ask('verify-stop', {})
+      // With pages of one row, a check can stop after its first lost event.
+      return send(name === 'Scan' ? { Limit: 1 } : {})
+    })
+    const { ask, check } = pageOf({ system: { ...world.system, dynamo }, ...DEV })
+
+    const unchecked = [expect.stringContaining('the call was stopped')]
+    expect(await check(0)).toMatchObject({ result: { unaccounted: 1, unchecked } })
+    stopsAt = 'Scan'
+    expect(await check(0)).toMatchObject({ result: { unaccounted: 0, unchecked } })
+    expect((await ask('verify')).body.earlier).toMatchObject([{ result: { unaccounted: 1 } }])
+  })
+
+  it('stays after a check that had read the table before the loss', async () => {
+    const { world, ask, faults, banner, recover } = await findLoss()
+    await recover()
+    const [begun, lookUp] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    faults.before = (name) => name === 'BatchGetItem' && Promise.resolve(begun.resolve()).then(() => lookUp.promise)
+    const dryRun = () => ask('accept', { afterSeconds: 0, dryRun: true })
+    const slow = dryRun()
+    await begun.promise
+    faults.before = () => {}
+
+    await world.lose({ key: '4' })
+    expect((await dryRun()).body).toMatchObject({ unaccounted: 1 })
+    lookUp.resolve()
+    expect((await slow).body).toMatchObject({ unaccounted: 0 })
+    expect(await banner()).toEqual([expect.stringContaining('1 delivery unaccounted')])
   })
 
   it('stays after a check that fails', async () => {
