@@ -352,7 +352,7 @@ export async function actOnSelection(
 const CONCURRENT_GROUPS = 8
 const SHARED: LetterResult = {
   outcome: 'kept',
-  note: 'other handlers may need this row too: to discard it for all, use only its id',
+  note: 'other handlers may need this row too: to discard it for one handler, use its id with --handler and --unfinished. For all handlers, use only its id',
 }
 const CHANGED: LetterResult = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
 

@@ -119,6 +119,31 @@ describe('running some or all of the events makes the result right', () => {
   })
 })
 
+it.each([
+  ['is refunded if you make its writes before the discard', true, 0],
+  ['control: stays charged if you discard first', false, 100],
+])('a held booking whose call has succeeded %s', async (_, writesFirst, balance) => {
+  const hotel = createHotel('in any case')
+  let isSavedAsPaid = false
+  const book = (): never => {
+    hotel.move(GUEST, 100)
+    throw permanentError('a bug')
+  }
+  const cancel = (): void => (isSavedAsPaid ? hotel.move(GUEST, -100) : undefined)
+  const hold = { onDeadLetter: 'hold' } as const
+  const incident = await openIncident({
+    handlers: [on('booked', 'charge', book, hold), on('canceled', 'charge', cancel, hold)],
+  })
+  const booked = await incident.publish('booked', 100)
+  await incident.publish('canceled', 100)
+
+  isSavedAsPaid = writesFirst
+  await incident.discard([booked])
+  isSavedAsPaid = true
+  await incident.redrive()
+  expect(hotel.balanceOf()).toBe(balance)
+})
+
 it('if the handlers only set values, a replay to all that write the item restores its newest values', async () => {
   const profile = {}
   let isBroken = true
