@@ -2,11 +2,12 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { isFifo } from '../../base/queue-urls.ts'
 import { droppedAttributes, MAX_FOREIGN_ATTRIBUTES, rerunAttributes } from '../../consumer/dead-letter.ts'
 import { toAttributes } from '../../consumer/sqs-queue.ts'
-import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
+import { decodeRerun, encodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import type { Letter } from '../../ledger/format/letter.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { shellQuote } from '../format.ts'
 import { type DeadLetterQueue, sendToQueue } from '../store/sqs-queues.ts'
 import { planRedrive } from './plan-requests.ts'
@@ -17,9 +18,23 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
   const hasGroup = isFifo(queueUrl) || letter.groupId !== letter.messageId
   return {
     Body: letter.body,
-    MessageAttributes: toAttributes(rerunAttributes(letter, rerun)),
+    MessageAttributes: toAttributes(rerunAttributes(letter, earlierRerun(letter, rerun) ?? rerun)),
     Attributes: { ...(hasGroup && { MessageGroupId: letter.groupId }), MessageDeduplicationId: deduplicationId },
   }
+}
+
+/**
+ * Returns the metadata of a redrive or replay whose message could not be parsed, if `rerun` now redrives that message.
+ * It must go to the same handlers, in the same round. As a redrive of `<consumer>/-`, it would run other handlers again
+ * if their name or the event's id has changed, and would skip its own handler if that has a finished row.
+ */
+function earlierRerun({ attributes, messageId }: Letter, rerun: Rerun): Rerun | undefined {
+  const wasUnparsed = rerun.id === messageId && rerun.handlers.every(isConsumerWide)
+  if (!wasUnparsed) return undefined
+
+  const earlier = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '')
+  const namesHandlers = earlier !== undefined && isValidRerun(earlier) && !earlier.handlers.some(isConsumerWide)
+  return namesHandlers ? earlier : undefined
 }
 
 /** Returns a warning for each attribute of a stored message that `messageFromLetter` has left out. */

@@ -1,8 +1,7 @@
-import { hasLetter, isActive, stateOf } from '../../../src/ledger/format/state.ts'
+import { hasLetter } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
 import { MINUTE } from '../simulator/site.ts'
 import type { Command } from './plan.ts'
-import type { Name } from './record.ts'
 import { lanesOf, otherName, type World } from './world.ts'
 
 const by = 'me'
@@ -29,7 +28,7 @@ export async function runCommand(world: World, command: Command): Promise<void> 
       const select = { ids: [letter.id], handler: letter.handler }
       if (command.do === 'redrive one') return redrive(select)
       await world.operate((system) => ops.discard(system, { select, by, reason: 'not needed' }))
-      for (const lane of lanesOf(letter.handler)) world.eventOf(letter.id).closed.add(lane)
+      for (const lane of lanesOf(world, letter)) world.eventOf(letter.id).closed.add(lane)
     }
   }
 }
@@ -57,19 +56,14 @@ async function discardOldRetries(world: World, handler: string): Promise<void> {
 
 /** Deploys the handler `main` under its other name, whether or not the queue is empty. */
 export function rename(world: World): void {
-  const { deployed, eventIn, eventOf } = world
+  const { deployed, eventIn, sent } = world
   deployed.name = otherName(deployed.name)
   deployed.renamedAt = world.scheduler.now()
-  const queued = world.undeleted().flatMap(({ body, isRedriven }) => (isRedriven ? [] : eventIn(body)))
-  const unread = world.rows().flatMap((row) => (row.name === 'c/-' && hasLetter(row) ? eventOf(row.id) : []))
-  for (const event of [...queued, ...unread]) {
+  const unread = world.rows().flatMap((row) => (row.name === 'c/-' && hasLetter(row) ? (sent.get(row.id) ?? []) : []))
+  for (const { body } of [...world.undeleted(), ...unread].filter(({ handler }) => handler === 'c/-')) {
+    const event = eventIn(body)
     event.spansRename = true
     // The message comes back to a name under which the operator has discarded the event.
     if (event.discardedUnder.has(`c/${deployed.name}`)) event.closed.add('main')
   }
-
-  const rowsOf = (name: Name) => world.rows().filter((row) => row.name === `c/${name}`)
-  const unstored = rowsOf(otherName(deployed.name)).filter((row) => isActive(row) && !hasLetter(row))
-  for (const row of rowsOf(deployed.name))
-    if (stateOf(row) === 'moved' && unstored.some(({ id }) => id === row.id)) eventOf(row.id).wasMovedAway = true
 }

@@ -79,7 +79,7 @@ async function settle({ queue, until, pass, violation, violations }: World): Pro
   await pass(MINUTE)
 }
 
-/** A message that `decode` could not read may hide a last attempt that has crashed. Its redrive only reveals that. */
+/** A message that `decode` could not read may hide a crashed last attempt, or be meant for a handler's old name. */
 async function redriveUnread(world: World): Promise<void> {
   if (world.rows().some((row) => row.name === 'c/-' && hasLetter(row))) await redriveAll(world)
 }

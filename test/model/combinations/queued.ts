@@ -1,7 +1,8 @@
-import { RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
+import { decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 
-export type Sent = { readonly body: string; readonly sentAt: number; readonly isRedriven: boolean }
+/** `handler` is the one that the message is meant for, or `c/-` for all. */
+export type Sent = { readonly body: string; readonly sentAt: number; readonly handler: string }
 
 export type QueueRecord = {
   /** Every message that the queue has accepted, by its id. */
@@ -19,8 +20,8 @@ export function recordQueue(queue: LocalQueue, now: () => number): QueueRecord {
     accept: (entry, moved) => {
       const accepted = accept(entry, moved)
       if (!accepted.isNew || !('MessageBody' in entry)) return accepted
-      const isRedriven = entry.MessageAttributes?.[RERUN_ATTRIBUTE] !== undefined
-      const message = { body: entry.MessageBody, sentAt: now(), isRedriven }
+      const rerun = decodeRerun(entry.MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
+      const message = { body: entry.MessageBody, sentAt: now(), handler: rerun?.handlers[0] ?? 'c/-' }
       for (const messages of [sent, undeleted]) messages.set(accepted.messageId, message)
       return accepted
     },

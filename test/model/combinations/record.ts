@@ -12,12 +12,8 @@ export type Written = Write & {
   readonly closed: Set<Lane>
   /** The old names under which an operator has discarded a leftover retry. The new name still owes the event. */
   readonly discardedUnder: Set<string>
-  /** Whether the event's first message was in the queue during a rename. */
+  /** Whether a message for all handlers was in the queue, or a dead letter of `c/-`, during a rename. */
   spansRename: boolean
-  /** Whether `decode` has failed for one of the event's messages. */
-  wasUnread: boolean
-  /** Whether a rollback came after `redrive --as`, while the event's only copy was in the queue or under `c/-`. */
-  wasMovedAway: boolean
 }
 
 /** What is deployed, and which events were written. */

@@ -13,7 +13,7 @@ const MAX_IDLE_INVOCATIONS = 60
 
 /**
  * No page is committed twice. The new name of a handler has no history, so a message for all handlers may run under
- * both names. That is an event's first message, and the redrive of one that `decode` could not read.
+ * both names. That is an event's first message, and its redrive if `decode` could not read it.
  */
 export function watchCommits({ data, eventNamed, violation }: World): void {
   const committedAt = new Map<string, number>()
@@ -21,7 +21,7 @@ export function watchCommits({ data, eventNamed, violation }: World): void {
     const effect = after?.pk?.S ?? ''
     const event = eventNamed(effect.split(' ')[1] ?? '')
     const twin = effect.replace(/^main|^renamed/, (name) => otherName(name as Name))
-    const alike = event.spansRename || event.wasUnread ? [effect] : [effect, twin]
+    const alike = event.spansRename ? [effect] : [effect, twin]
     if (alike.some((one) => at - (committedAt.get(one) ?? 0) < DEDUPLICATION_MS)) violation(`doubled: ${effect}`)
     committedAt.set(effect, at)
   })
@@ -38,21 +38,14 @@ export function watchProgress({ ledger, invocations, violation }: World): void {
   })
 }
 
-/**
- * A fault of the product that this model tolerates. The redrive of `c/-` goes to the deployed name, which drops the event
- * because its row is closed as `moved`.
- */
-const meetsKnownLoss = ({ wasUnread, wasMovedAway }: Written): boolean => wasUnread && wasMovedAway
-
 /** The events that a handler has not finished, and that no operator has given up. */
 export function owed({ plan, events, effects }: World): { readonly event: Written; readonly lane: Lane }[] {
   const committed = new Set(effects.map((effect) => effect.replace('renamed', 'main')))
   const isFinished = (event: Written, lane: Lane): boolean =>
     Array.from({ length: event[lane].pages }).every((_, n) => committed.has(`${lane} ${event.name} ${n + 1}`))
   return events.flatMap((event) => {
-    const isOwed = (lane: Lane): boolean => !event.closed.has(lane) && !(lane === 'main' && meetsKnownLoss(event))
     const lanes: Lane[] = plan.hasSide && event.type === 't' ? ['main', 'side'] : ['main']
-    return lanes.filter((lane) => isOwed(lane) && !isFinished(event, lane)).map((lane) => ({ event, lane }))
+    return lanes.filter((lane) => !event.closed.has(lane) && !isFinished(event, lane)).map((lane) => ({ event, lane }))
   })
 }
 
@@ -61,7 +54,7 @@ export async function checkListed(world: World): Promise<void> {
   const unfinished = owed(world)
   const letters = unfinished.length > 0 ? await listLetters(world) : []
   for (const { event, lane } of unfinished)
-    if (!letters.some(({ id, handler }) => world.eventOf(id) === event && lanesOf(handler).includes(lane)))
+    if (!letters.some((letter) => world.eventOf(letter.id) === event && lanesOf(world, letter).includes(lane)))
       world.violation(`lost: ${lane} has not finished ${event.name}, and it is not listed`)
 }
 

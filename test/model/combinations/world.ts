@@ -1,4 +1,3 @@
-import { rowOf } from '../simulator/edges.ts'
 import { DAY, openSite, type Site } from '../simulator/site.ts'
 import { decodeIn, foreignBody, handlersOf } from './handlers.ts'
 import type { Lane, Plan, Write } from './plan.ts'
@@ -19,10 +18,11 @@ export type World = Site &
 
 export const otherName = (name: Name): Name => (name === 'main' ? 'renamed' : 'main')
 
-/** The handlers that a ledger row stands for. A row of `c/-` stands for the whole message. */
-export function lanesOf(handler: string): readonly Lane[] {
-  if (handler === 'c/-') return ['main', 'side']
-  return [handler === 'c/side' ? 'side' : 'main']
+/** The handlers that a ledger row stands for. A row of `c/-` stands for those that its message was meant for. */
+export function lanesOf({ sent }: World, { id, handler }: { id: string; handler: string }): readonly Lane[] {
+  const meantFor = handler === 'c/-' ? sent.get(id)?.handler : handler
+  if (meantFor === 'c/-') return ['main', 'side']
+  return [meantFor === 'c/side' ? 'side' : 'main']
 }
 
 export function openWorld(plan: Plan): World {
@@ -56,10 +56,6 @@ export function openWorld(plan: Plan): World {
     eventIn,
     eventOf: (id) => events.find((event) => event.id === id) ?? eventIn(queued.sent.get(id)?.body ?? ''),
   }
-  site.ledger.onChange(({ after }) => {
-    const row = rowOf(after)
-    if (row?.name === 'c/-') world.eventOf(row.id).wasUnread = true
-  })
   return world
 }
 
@@ -80,7 +76,5 @@ export function write(world: World, step: Write): void {
     closed: new Set(),
     discardedUnder: new Set(),
     spansRename: false,
-    wasUnread: false,
-    wasMovedAway: false,
   })
 }
