@@ -25,22 +25,27 @@ async function openDead(decode = working): Promise<WiredShop> {
   return shop
 }
 
+/** `redrive --as` has moved that dead letter to `charge`, which is retrying it. */
+async function openMoved(): Promise<WiredShop> {
+  const shop = await openDead()
+  shop.failOnly('charge a')
+  shop.deploy({ names: ['mail', 'charge'], handler: { maxAttempts: 5 } })
+  // The new name claims the event before the command can store its message there, so SQS has the only copy.
+  shop.operator.once(
+    asks('SendMessage'),
+    followedBy(() => shop.run()),
+  )
+  await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' })
+  expect(shop.runs).toContain('charge a')
+  return shop
+}
+
 describe.each([
   ['works', false],
   ['throws for a while', true],
 ])('if `decode` %s,', (_, breaks) => {
   it('an event is handled once after `redrive --as` and a rollback', async () => {
-    const shop = await openDead()
-    shop.failOnly('charge a')
-    shop.deploy({ names: ['mail', 'charge'], handler: { maxAttempts: 5 } })
-    // The new name claims the event before the command can store its message there, so SQS has the only copy.
-    shop.operator.once(
-      asks('SendMessage'),
-      followedBy(() => shop.run()),
-    )
-    await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' })
-    expect(shop.runs).toContain('charge a')
-
+    const shop = await openMoved()
     shop.deploy(breaks ? { decode: throwing } : {})
     await shop.run(HOUR)
     shop.deploy()
@@ -117,6 +122,18 @@ describe('a message that `decode` could not read', () => {
     await shop.run(HOUR)
     expect(shop.done).toEqual(['mail a', 'send a'])
     expect(await shop.listed()).toEqual(['a dead'])
+  })
+
+  it('is lost if the AWS console redrives it after `redrive --as` and a rollback', async () => {
+    const shop = await openMoved()
+    shop.deploy({ decode: throwing })
+    await shop.run(HOUR)
+
+    shop.deploy()
+    expect(shop.moveCopies()).toBe(1)
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['mail a'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it.each([
