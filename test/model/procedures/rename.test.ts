@@ -22,7 +22,7 @@ async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
 }
 
 /** Renames `confirm` in a worker whose other handler has a dead letter. Workers poll, so this takes only seconds. */
-async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap') {
+async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap' | 'busy') {
   const shop = openShop(seed, () => ({ produce }))
   const { app, simulator } = shop
   const connect = (role: 'writer' | 'consumer') => {
@@ -38,7 +38,11 @@ async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap'
     const stop = new AbortController()
     const table = connect('consumer')
     const ledger = createLedger({ ...table, tableName: 'ledger' })
-    const handlers = [app.confirm(name), app.handler('order.placed', 'print')]
+    const stopMidway = (order: Order): [] => {
+      if (name === 'confirm' && order.name === 'last') stop.abort()
+      return []
+    }
+    const handlers = [app.confirm(name, { followUps: stopMidway }), app.handler('order.placed', 'print')]
     const options = { name: 'jobs', source: 'jobs', region: REGION, logger: silent, signal: stop.signal }
     const running = runWorker({ ...table, ...options, ledger, handlers })
     return async () => {
@@ -61,7 +65,13 @@ async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap'
   if (mistake !== 'late redrive') await redrive()
   const page = await shop.read(SECTION, { 'shop/': 'jobs/', '--handler': `${where} --handler` })
   page.says('Stop all old workers before you start a new one')
+  page.says('stop its producers first, and wait until `status` shows no rows for workers')
+  if (mistake === 'busy') await shop.place(undefined, 'last')
+  shop.traffic.isOn = false
+  await shop.pass(15_000)
+  if (mistake !== 'busy') expect((await shop.type(`status ${where}`, 'any')).words).toContain('workers jobs 0 rows')
   if (mistake !== 'overlap') await shop.perform(stopOld)
+  shop.traffic.isOn = true
   await shop.pass(3000)
   const stopNew = start('send-confirmation')
   await shop.pass(10_000, 12)
@@ -141,6 +151,10 @@ it.each([
 
 it("in a worker, a later redrive of another handler's dead letter runs the renamed one again", async () => {
   expect(await renameInWorker(1, 'late redrive')).toEqual({ twice: ['confirm refused'] })
+})
+
+it('an event that the old worker leaves half done runs under both names', async () => {
+  expect(await renameInWorker(1, 'busy')).toEqual({ twice: ['confirm last'] })
 })
 
 it('old and new workers that overlap run events under both names', async () => {
