@@ -2,9 +2,12 @@ import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.t
 import { omitUndefined } from './members.ts'
 import { checkOptions, checkRange, checkType, type Range } from './options.ts'
 
+/** The longest time from a claim to the end of its lease. */
+export const LONGEST_LEASE_MS = 3_600_000
+
 /** The allowed ranges and defaults of options that several functions accept. */
 export const RANGES = {
-  leaseSeconds: { min: 1, max: 3600, default: 60, unit: 'seconds' },
+  leaseSeconds: { min: 1, max: LONGEST_LEASE_MS / 1000, default: 60, unit: 'seconds' },
   maxAttempts: { min: 1, max: 100, default: DEFAULT_MAX_ATTEMPTS, unit: 'attempts' },
 } as const satisfies Record<string, Range>
 

@@ -1,3 +1,4 @@
+import { LONGEST_LEASE_MS } from '../base/retry-options.ts'
 import { CRASHED, LEASE_ENDED, OUT_OF_TIME } from '../base/stored-texts.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import { isClaimed, isGivenUp, turnOf } from '../ledger/format/state.ts'
@@ -6,9 +7,6 @@ import { shellQuote } from './format.ts'
 
 /** The period in which a process ended without storing a result, in epoch milliseconds. */
 export type Crash = { readonly from: number; readonly to: number }
-
-/** The longest lease of a consumer, and so the longest time from a claim to the end of its lease. */
-const LONGEST_LEASE_MS = 3_600_000
 
 /** Whether a stored reason says that the process ended, by a crash or at the function's timeout. */
 export function isCrashReason(reason: string | undefined): boolean {

@@ -11,6 +11,9 @@ import { itemKey, type RowKey } from './row.ts'
  */
 export const HEARTBEAT_PK = 'H#sweeper'
 
+/** The age at which a heartbeat is late. The sweeper runs every minute, so it has then missed three runs. */
+export const SWEEPER_LATE_MS = 180_000
+
 /**
  * The summary of the last complete sweep: what it found, when it finished (`at`), and the sweeper's `packageVersion`.
  * It is stored as an item in the outbox table. That item is not in the GSI `pending`, and never expires.

@@ -1,4 +1,5 @@
 import { isText, omitUndefined } from '../../base/members.ts'
+import { LONGEST_LEASE_MS } from '../../base/retry-options.ts'
 import { LEASE_ENDED, TURN_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { sha256 } from '../../event/event.ts'
 import { hashedId } from '../../event/legacy-id.ts'
@@ -171,18 +172,13 @@ export function toWithdrawn(claim: Claim, { now, keepSeconds }: WriteTimes): Led
 }
 
 /**
- * If an event that a crash interrupted has to wait under a rate limit, its ledger row keeps a lease until the event is
- * due. This caps that lease, in ms. No handler runs during the lease, so it need not cover the function's timeout.
- */
-const LONGEST_LEASE_MS = 3_600_000
-
-/**
  * Builds the write that postpones an event because of a rate limit, before its handler has started. The ledger row
  * normally becomes `waiting`.
  *
  * If the event was about to be retried in isolation after a crash (`alone`), the row goes back to `running` instead.
  * The next process then still sees the crash, and isolates the event. Only a crash in isolation uses up an attempt, so
- * a poison message would otherwise be retried forever.
+ * a poison message would otherwise be retried forever. The row keeps a lease until the event is due, or for the longest
+ * lease if that ends first. No handler runs during that lease, so it need not cover the function's timeout.
  */
 export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: WriteTimes): LedgerWrite {
   const reason = `${TURN_REASON_PREFIX}${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`

@@ -1,4 +1,5 @@
 import { isText, omitUndefined } from '../../base/members.ts'
+import { LONGEST_LEASE_MS } from '../../base/retry-options.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import { toNumber } from '../../base/to-number.ts'
 import { causeOf } from '../../event/cause.ts'
@@ -309,8 +310,6 @@ export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRo
   const state = { id, name, token, status: status as LedgerRow['status'], ...numbers }
   return { ...state, ...(isText(failure) ? { failure } : {}), ...parseDetails(row) }
 }
-
-const LONGEST_LEASE_MS = 3_600_000
 
 /**
  * Converts a ledger row from an older release, which stores `round` under the name `life`. Such a row lacks `runs` and

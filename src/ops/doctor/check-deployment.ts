@@ -1,5 +1,6 @@
 import { VARIABLES } from '../../deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
+import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { checkAlarms } from './check-alarms.ts'
 import { checkConcurrency, checkReservation } from './check-concurrency.ts'
 import { checkConsumerFunction } from './check-consumer-function.ts'
@@ -86,7 +87,6 @@ const DEPRECATED: Readonly<Record<string, number>> = {
   'nodejs24.x': Date.UTC(2028, 3, 30),
 }
 const NODE = /^nodejs(\d+)\.x$/
-const SWEEPER_LATE_MS = 180_000
 
 /** Relay, sweeper and consumers must exist, run on a supported runtime, and use the right tables and queues. */
 function checkFunctions(deployment: Deployment): readonly Finding[] {

@@ -1,6 +1,7 @@
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { isFifo } from '../../base/queue-urls.ts'
+import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, groupText, pluralize, shellQuote } from '../format.ts'
 import type { Concern, InternalConcern, Notice } from '../notice.ts'
@@ -80,8 +81,6 @@ export async function readBacklogs(
   return Promise.all(consumers.filter(({ queue }) => queue.visible + queue.inFlight > 0).map(read))
 }
 
-/** The sweeper runs every minute. After three missed runs, something is wrong. */
-const SWEEPER_LATE_MS = 180_000
 const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
 /** The end of SQS retention is mentioned only once it is this near. */

@@ -18,7 +18,7 @@ import { batchReadRecords, CONCURRENT_READS, createReader, isAccepted, type Read
  */
 
 /** SQS's counts lag, so only events that were sent this long before the count are compared with it. */
-const COUNT_LAG_MS = 5 * 60_000
+const COUNT_MARGIN_MS = 5 * 60_000
 /** Each unfinished event costs a query, so longer queues are skipped. */
 const MAX_MESSAGES = 1000
 
@@ -36,7 +36,7 @@ export type RecentWatch = {
 /** Counts the messages of each queue. Call it before the scan, or a backlog that drains meanwhile would look lost. */
 export async function watchRecentEvents(check: VerifyContext): Promise<RecentWatch> {
   const { now, afterMs } = check.times()
-  const until = now - COUNT_LAG_MS
+  const until = now - COUNT_MARGIN_MS
   const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
   const counted = new Map(await Promise.all(followed.map(async (one) => [one, await countQueue(check, one)] as const)))
   /** Only the consumers that have recent events. */

@@ -332,7 +332,7 @@ export const MAX_TRIES: Readonly<Record<RetryPlan['pace'], number>> = { busy: 25
  * within 5 minutes of midnight (see number-events.ts). So a call's duration plus the clock skew must stay under 5
  * minutes.
  */
-const LONGEST_CALL_MS = 120_000
+const RETRY_WINDOW_MS = 120_000
 
 type Wait = (pace: RetryPlan['pace']) => Promise<boolean>
 
@@ -344,7 +344,7 @@ type Wait = (pace: RetryPlan['pace']) => Promise<boolean>
 function createWait(clock: Clock, request: TimedRequest): Wait {
   const { deadline, [RESEND_UNTIL]: resendUntil = Number.POSITIVE_INFINITY } = request
   const tries = { busy: 0, unanswered: 0, refused: 0 }
-  const end = Math.min(deadline ?? Number.POSITIVE_INFINITY, clock.now() + LONGEST_CALL_MS)
+  const end = Math.min(deadline ?? Number.POSITIVE_INFINITY, clock.now() + RETRY_WINDOW_MS)
 
   return async (pace) => {
     const count = ++tries[pace]
