@@ -1,8 +1,7 @@
-import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { hashedId } from '../../../../src/event/legacy-id.ts'
-import { toClosed } from '../../../../src/ledger/claim/transitions.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
 import { readRows } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
@@ -292,10 +291,28 @@ describe('discarding a dead letter', () => {
 
   it('does not block a later event with the same id, which older releases derived from the key', async () => {
     const shop = openWiredShop()
-    const row = await rowOf(shop, (await shop.order([1]))[0])
-    const hashed = row && { ...row, id: hashedId('shop', '1'), round: 500 }
-    const [change] = toClosed({ id: hashedId('shop', '1'), name: 'c/pay', row: hashed }, { as: 'discarded', now: 9000 })
-    expect(change?.set['round']).toBe(501)
+    const id = hashedId('shop', '1')
+    await shop.write({ key: '1' })
+    const [row] = shop.outboxRows.items()
+    /** Stores the event anew as the first release did, with its creation time as `life`. */
+    const writeHashed = (): Promise<unknown> => {
+      const body = JSON.stringify({ ...JSON.parse(row?.['body']?.S ?? ''), id, life: String(shop.clock.now()) })
+      const Item = { ...row, id: { S: id }, body: { S: body } }
+      return shop.direct.dynamo.send(new PutItemCommand({ TableName: shop.direct.outboxTable, Item }))
+    }
+    await writeHashed()
+    await shop.run(HOUR)
+    const dead = await rowOf(shop, id)
+
+    await writeHashed()
+    await shop.relayPending()
+    shop.skip(MINUTE)
+    expect(await discard(messagesOf(shop), named(id))).toMatchObject({ done: 1 })
+    expect((await rowOf(shop, id))?.round).toBe((dead?.round ?? 0) + 1)
+    shop.fix()
+    await shop.run()
+    expect(shop.runs).toEqual(['pay 1', 'pay 1'])
+    expect(shop.done).toEqual(['pay 1'])
   })
 
   it.for([
