@@ -4,23 +4,28 @@ import { invalidSetting, withInherited } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ExpandedSelection, Selection } from '../selection.ts'
-import type { FoundRow } from '../store/dynamo-outbox-rows.ts'
-import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { readTree } from './effects.ts'
-import { eventIdOf, eventOfRow, mayHaveOtherId, onlyId, readEventById } from './find-event.ts'
-import { isIdPrefix, isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
-import {
-  type EventCandidate,
-  type Search,
-  type SearchOptions,
-  searchIndex,
-  searchLedgers,
-  searchOutbox,
-  searchQueues,
-} from './search.ts'
-import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, trackKeyClashes } from './short-prefix.ts'
+import { identifyEvent, isInLedger, type PrefixRule } from './identify-event.ts'
+import { spellingsOf, splitIds } from './pasted-id.ts'
+import type { SearchOptions } from './search.ts'
+import { ambiguousText } from './short-prefix.ts'
+
+/*
+ * Turns the text that an operator has typed or pasted into full event ids. Pasted lists are split here, and
+ * `identifyEvent` looks up each part.
+ *
+ * The functions differ in how far they trust an id prefix. A short prefix, such as `731904`, is *ambiguous* if the
+ * operator may have meant it as the key of another event.
+ *
+ *   function                for                           an id prefix is   an ambiguous prefix is
+ *   resolveIds              commands that only read       expanded          expanded too
+ *   resolveIdsToChange      commands that change data     expanded          left out and reported
+ *   resolveCausesToRedrive  the cause of a redrive        expanded          an error
+ *   readPastedSelection,    the library, which expects    not expanded      not expanded
+ *   readPastedRef           full ids
+ */
 
 const SEARCH_OPTIONS = { scanLedgers: true, onEstimate: true, signal: true, onProgress: true } satisfies Record<
   keyof SearchOptions,
@@ -45,7 +50,7 @@ export async function resolveIds(
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
 
-  return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, 'any'))
+  return resolveEach(checked, typed, (text) => idOrThrow(checked, text, options, 'always'))
 }
 
 /**
@@ -61,12 +66,11 @@ export async function resolveIdsToChange(
   const checked = checkSystem('resolveIds', system)
   if (!typed.every(isText)) throw invalidSetting('An id', 'must not be blank')
 
-  const ambiguous = new Set<string>()
-  const ids = await resolveEach(checked, typed, async (text) => {
-    const id = await resolveId(checked, text, { ...options, unchecked: new Set() }, 'unambiguous')
-    if (id === undefined) ambiguous.add(text)
-    return id
-  })
+  const results = await resolveEach(checked, typed, (text) =>
+    identifyEvent(checked, text, options, 'unless-possible-key'),
+  )
+  const ids = results.flatMap((result) => (result.status === 'resolved' ? result.id : []))
+  const ambiguous = new Set(results.flatMap((result) => (result.status === 'ambiguous' ? result.text : [])))
 
   if (ambiguous.size > 0 && (ids.length === 0 || onAmbiguous === undefined))
     throw new OutboxError('INVALID_SETTING', [...ambiguous].map(ambiguousText).join('\n'))
@@ -84,25 +88,7 @@ export async function resolveCausesToRedrive(
   options: SearchOptions,
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
-  return resolveEach(checked, typed, async (text) => {
-    const id = await resolveId(checked, text, { ...options, unchecked: new Set() }, 'unless-key')
-    if (id === undefined) throw new OutboxError('INVALID_SETTING', ambiguousText(text))
-    return id
-  })
-}
-
-/**
- * Removes copy-and-paste artifacts, such as quotes, from full ids. It does not expand prefixes, and makes no request
- * for a clean id.
- */
-function readPastedIds(
-  system: CheckedSystem,
-  ids: readonly string[],
-  options: SearchOptions,
-): Promise<readonly string[]> {
-  return resolveEach(system, ids, async (text) =>
-    spellingsOf(text).length > 1 ? resolveId(system, text, { ...options, unchecked: new Set() }, 'none') : text,
-  )
+  return resolveEach(checked, typed, (text) => idOrThrow(checked, text, options, 'unless-known-key'))
 }
 
 /**
@@ -133,125 +119,53 @@ export async function readPastedRef<Ref extends object>(
   return { ...ref, id: oneId(await readPastedIds(system, [ref.id], options)) }
 }
 
+/**
+ * Removes copy-and-paste artifacts, such as quotes, from full ids. It does not expand prefixes, and makes no request
+ * for a clean id.
+ */
+function readPastedIds(
+  system: CheckedSystem,
+  ids: readonly string[],
+  options: SearchOptions,
+): Promise<readonly string[]> {
+  return resolveEach(system, ids, async (text) => {
+    const hasArtifacts = spellingsOf(text).length > 1
+    return hasArtifacts ? idOrThrow(system, text, options, 'never') : text
+  })
+}
+
 /** Returns the only id in the list. Throws `INVALID_SETTING` if there are several. */
 export function oneId([id = '', ...more]: readonly string[]): string {
   if (more.length === 0) return id
   throw new OutboxError('INVALID_SETTING', `These are ${more.length + 1} ids. Name one event at a time.`)
 }
 
-async function resolveEach(
+/** Splits each text that is a pasted list, and resolves the parts one after another. */
+async function resolveEach<Result>(
   system: CheckedSystem,
   typed: readonly string[],
-  resolve: (text: string) => Promise<string | undefined>,
-): Promise<readonly string[]> {
-  const ids: (string | undefined)[] = []
+  resolve: (text: string) => Promise<Result>,
+): Promise<readonly Result[]> {
+  const results: Result[] = []
   for (const text of typed) {
     const parts = splitIds(text)
-    const isOne = parts.length === 1 || (await isInLedger(system, text))
-    for (const part of isOne ? [text] : parts) ids.push(await resolve(part))
+    // An id from another program can contain any character, and so can look like a list.
+    const isOneId = parts.length === 1 || (await isInLedger(system, text))
+    for (const part of isOneId ? [text] : parts) results.push(await resolve(part))
   }
 
   // Reject blank input, because an empty id list could be mistaken for "no filter".
-  if (ids.length === 0 && typed.length > 0) throw invalidSetting('An id', 'must not be blank')
-  return ids.filter((id) => id !== undefined)
+  if (results.length === 0 && typed.length > 0) throw invalidSetting('An id', 'must not be blank')
+  return results
 }
 
-export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
-  return (await readFromAllLedgers(system, id)).ledgerEntries.length > 0
-}
-
-/**
- * Which prefixes are expanded to a full id. `unless-key` leaves out a short one that the search meets as another event's
- * key. `unambiguous` also leaves out a short number whose event is finished.
- */
-type Prefixes = 'none' | 'any' | 'unless-key' | 'unambiguous'
-
-/** `isOpen` is set if the event was found among the unsent rows, or as an unresolved message in a DLQ. */
-type Match = EventCandidate & { readonly isOpen?: boolean; readonly row?: FoundRow }
-
-/** Returns undefined for an ambiguous prefix. */
-async function resolveId(
+async function idOrThrow(
   system: CheckedSystem,
   text: string,
-  search: Search,
-  prefixes: Prefixes,
-): Promise<string | undefined> {
-  const spellings = spellingsOf(text)
-  // This package generates lowercase UUIDs, so those need no lookup. An uppercase UUID does, because another program
-  // may have stored it in uppercase.
-  const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
-  if (uuid !== undefined && isOwnId(uuid)) return uuid
-  for (const id of spellings) if (await isInLedger(system, id)) return id
-
-  const beginning = prefixes === 'none' ? undefined : spellings.find(isIdPrefix)
-  const mayBeKey = (prefixes === 'unless-key' || prefixes === 'unambiguous') && shortPrefixIn(text) !== undefined
-  const keys = trackKeyClashes(mayBeKey ? [text] : [])
-  const isNamed =
-    (name: string) =>
-    ({ id, event }: EventCandidate): boolean =>
-      id === name || event?.id === name || id === `${event?.source}/${name}`
-  const fits = (candidate: EventCandidate): boolean => {
-    keys.add(candidate)
-    return (
-      spellings.some((name) => isNamed(name)(candidate)) ||
-      (beginning !== undefined && candidate.id.startsWith(beginning))
-    )
-  }
-
-  const ofRow = (row: FoundRow): Match => ({ id: eventIdOf(row), event: { id: row.summary.id }, row })
-  const places: (() => Promise<readonly Match[]>)[] = [
-    async () => {
-      const { found } = await searchLedgers(system, fits, search)
-      const rows = await searchIndex(system, (row) => {
-        keys.addIndexed(row)
-        return row.id === undefined || fits({ id: row.id })
-      })
-      // Avoid counting an event twice. If another program wrote the event, its outbox row and its ledger row can have
-      // different ids.
-      const unsent = rows.filter((row) => fits(row) && !found.some(({ event }) => event?.id === row.id))
-      return [...found, ...unsent.map(({ id }) => ({ id, isOpen: true }))]
-    },
-    async () =>
-      (await searchQueues(system, fits, search)).map(({ letter, kind }) => ({
-        id: letter.id,
-        isOpen: kind !== 'resolved',
-      })),
-    async () => {
-      const rowFits = (row: FoundRow): boolean => {
-        keys.addRow(row)
-        return fits(ofRow(row))
-      }
-      return ((await searchOutbox(system, rowFits, search)) ?? []).map(ofRow)
-    },
-  ]
-
-  const isAmbiguous = async (id: string, matches: readonly Match[], unsearched: typeof places): Promise<boolean> => {
-    if (keys.isKeyOfOther(text, id)) return true
-    if (matches.some(({ isOpen }) => isOpen)) return false
-    const row = matches[0]?.row
-    const event = await (row ? eventOfRow(system, row) : readEventById(system, id))
-    if (!(await isFinished(system, event))) return false
-
-    // The remaining places may have the key, or a dead letter of this event that is only in a DLQ.
-    for (const place of unsearched) {
-      const more = await ifAllowed(place(), 'keys', new Set())
-      if (more?.some((one) => one.id === id && one.isOpen)) return keys.isKeyOfOther(text, id)
-      if (isShortNumber(text)) break
-    }
-    return (prefixes === 'unambiguous' && isShortNumber(text)) || keys.isKeyOfOther(text, id)
-  }
-
-  for (const [n, place] of places.entries()) {
-    const found = await place()
-    const exact = spellings.map((name) => found.filter(isNamed(name))).find(({ length }) => length > 0) ?? []
-    if (exact.length > 0) return onlyId(exact, 'have this id', 'Use one of these')
-    const id = onlyId(found, `have an id that starts with ${beginning}`, 'Use more characters')
-    if (id !== undefined) return mayBeKey && (await isAmbiguous(id, found, places.slice(n + 1))) ? undefined : id
-  }
-
-  if (beginning !== text) return uuid ?? text
-  throw new OutboxError(
-    'INVALID_SETTING',
-    `No unfinished event has an id that starts with ${text}. For a finished event, use its whole id, or its source and key.`,
-  )
+  options: SearchOptions,
+  prefixRule: PrefixRule,
+): Promise<string> {
+  const result = await identifyEvent(system, text, options, prefixRule)
+  if (result.status === 'ambiguous') throw new OutboxError('INVALID_SETTING', ambiguousText(text))
+  return result.id
 }
