@@ -8,83 +8,141 @@ import { ifAllowed } from '../unchecked.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
 import type { BacklogContext, LimitBacklog, Queue } from './limit-backlogs.ts'
 import type { OpenEvent } from './open-events.ts'
+import type { PlannedWaits } from './planned.ts'
 
 /*
- * Counts the events for which the rate limiter has not reserved a time yet. They are behind another event of their
- * group, or have not been received. They have no ledger rows, so the count comes from the queue depth, less the
- * messages that are known to be for other handlers. For a worker, which has no queue, it comes from the outbox table.
+ * How many events will need a rate-limited handler, but have no turn yet? These *queued* events have not been received,
+ * or are behind another event of their group. They have no ledger rows, so the answer is an upper bound:
+ *
+ *   1. Start with all messages in the consumer's queue. For a worker, take its rows in the outbox table instead.
+ *   2. Subtract the *waiting* events, whose ledger rows show a wait for a turn or a page in one of its handlers.
+ *   3. In a standard queue, count at most the visible messages if another handler is sampled, and this one is not.
+ *   4. In a FIFO queue, subtract the *followers* whose type only other handlers take. A follower is a later event in
+ *      the group of a waiting event.
+ *
+ * A handler is *sampled* if it has so many waiting events that `status` lists only some. Their summary is then `capped`.
  */
 
 export type CountedBacklog = LimitBacklog & {
-  /** How many events without a reserved time may be for this handler. */
+  /** How many queued events may be for this handler. */
   readonly queued: number
-  /** How many events of its queue have no reserved time, whichever handler they are for. */
+  /** How many messages of its queue are not known to be waiting, whichever handler they are for. */
   readonly unreserved: number
 }
+
+/** What is known about the messages of one consumer or worker. */
+type Messages = {
+  readonly total: number
+  /** The waiting events of all its handlers. */
+  readonly waiting: readonly OpenEvent[]
+  /** Whether `waiting` has only a sample for one of the handlers. */
+  readonly isSampled: boolean
+}
+
+/** The handlers of a consumer share one read of their queue's followers. */
+type FollowerReads = Map<Queue | undefined, Promise<readonly RowSummary[]>>
 
 export function countQueued(
   system: CheckedSystem,
   backlogs: readonly LimitBacklog[],
   context: BacklogContext,
 ): Promise<CountedBacklog[]> {
-  const { facts, waitingOf } = context
-  const followers = new Map<Queue | undefined, Promise<readonly RowSummary[]>>()
-
-  const count = async (backlog: LimitBacklog): Promise<CountedBacklog> => {
-    const { name, queue, types, waits } = backlog
-    const own = [...backlog.waiting, ...backlog.stale]
-    const sources = new Set(own.map(({ entry }) => entry.event?.source))
-    const rows = facts.workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
-    const all = queue === undefined ? rows : queue.visible + queue.inFlight
-
-    const planned =
-      queue?.planned ?? (facts.planned ?? []).filter((one) => consumerPart(one.name) === consumerPart(name))
-    const waiting = planned.flatMap(waitingOf).filter(({ entry }) => queue || sources.has(entry.event?.source))
-    // A message that waits for another handler has been received. So this handler has finished it, does not take it,
-    // or has a row of its own. Only a sample can miss that row.
-    const isSettled = ({ entry }: OpenEvent): boolean =>
-      !waits?.capped || types?.includes(entry.event?.type ?? '') === false
-    const rest = Math.max(0, all - countIds([...own, ...waiting.filter(isSettled)]))
-    const unreserved = Math.max(0, all - countIds(waiting))
-
-    // The same holds for every message in flight of a standard queue, also outside another handler's sample.
-    if (queue !== undefined && !isFifo(queue.queueUrl) && !waits?.capped && planned.some(({ capped }) => capped))
-      return { ...backlog, queued: Math.min(rest, queue.visible), unreserved }
-
-    const foreign = otherTypes(backlog)
-    if (rest === 0 || foreign.length === 0) return { ...backlog, queued: rest, unreserved }
-
-    // This read only lowers an upper bound, so its failure must not fail `status`.
-    const reading = followers.get(queue) ?? readFollowers(system, queue, waiting).catch(() => [])
-    followers.set(queue, reading)
-    const { length } = (await reading).filter(({ type = '' }) => foreign.includes(type))
-    return { ...backlog, queued: Math.max(0, rest - length), unreserved }
-  }
-
-  return Promise.all(backlogs.map(count))
+  const followerReads: FollowerReads = new Map()
+  return Promise.all(
+    backlogs.map(async (backlog) => {
+      const messages = messagesOf(backlog, context)
+      const queued = await countForHandler(system, backlog, messages, followerReads)
+      return { ...backlog, queued, unreserved: countExcept(messages, messages.waiting) }
+    }),
+  )
 }
 
-const countIds = (events: readonly OpenEvent[]): number => new Set(events.map(({ entry }) => entry.id)).size
+/** Step 1. */
+function messagesOf(backlog: LimitBacklog, { facts, waitingOf }: BacklogContext): Messages {
+  const { name, queue } = backlog
+  const isSameConsumer = (summary: PlannedWaits): boolean => consumerPart(summary.name) === consumerPart(name)
+  const summaries = queue?.planned ?? (facts.planned ?? []).filter(isSameConsumer)
+  const waiting = summaries.flatMap(waitingOf)
+  const isSampled = summaries.some(({ capped }) => capped)
+  if (queue !== undefined) return { total: queue.visible + queue.inFlight, waiting, isSampled }
 
-/** The types that only other handlers of the consumer take. */
-function otherTypes({ manifest, types = [] }: LimitBacklog): readonly string[] {
+  // A worker's rows are counted by source. The handler's waiting events show which sources it reads.
+  const sources = new Set(ownWaiting(backlog).map(({ entry }) => entry.event?.source))
+  return {
+    total: facts.workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0),
+    waiting: waiting.filter(({ entry }) => sources.has(entry.event?.source)),
+    isSampled,
+  }
+}
+
+/** Steps 2 to 4. */
+async function countForHandler(
+  system: CheckedSystem,
+  backlog: LimitBacklog,
+  messages: Messages,
+  followerReads: FollowerReads,
+): Promise<number> {
+  const { queue, waits } = backlog
+  const ruledOut = messages.waiting.filter((event) => isRuledOut(event, backlog))
+  const upperBound = countExcept(messages, [...ownWaiting(backlog), ...ruledOut])
+
+  // Step 2 misses the waiting events outside another handler's sample. But a standard queue holds no message back for
+  // its group, so every message in flight has been received, and the reasoning of `isRuledOut` applies to it.
+  const isOnlyOtherSampled = messages.isSampled && !waits?.capped
+  if (queue !== undefined && !isFifo(queue.queueUrl) && isOnlyOtherSampled) return Math.min(upperBound, queue.visible)
+
+  const otherTypes = typesOfOtherHandlers(backlog)
+  if (upperBound === 0 || otherTypes.length === 0) return upperBound
+
+  // This read only lowers an upper bound, so its failure must not fail `status`.
+  const reading = followerReads.get(queue) ?? readFollowers(system, queue, messages.waiting).catch(() => [])
+  followerReads.set(queue, reading)
+  const forOthers = (await reading).filter(({ type = '' }) => otherTypes.includes(type))
+  return Math.max(0, upperBound - forOthers.length)
+}
+
+/** The handler's own waiting events, under its current limit or an earlier one. */
+const ownWaiting = ({ waiting, stale }: LimitBacklog): readonly OpenEvent[] => [...waiting, ...stale]
+
+/**
+ * Whether a waiting event of any handler can be subtracted for this one. Its message has been received, so this handler
+ * has finished it, does not take it, or lists it as waiting too. But a sample can miss it, and then only its type tells.
+ */
+function isRuledOut({ entry }: OpenEvent, { waits, types }: LimitBacklog): boolean {
+  if (!waits?.capped) return true
+  return types !== undefined && !types.includes(entry.event?.type ?? '')
+}
+
+/** Counts the messages other than `events`. An event that waits in several handlers is one message. */
+function countExcept({ total }: Messages, events: readonly OpenEvent[]): number {
+  const ids = new Set(events.map(({ entry }) => entry.id))
+  return Math.max(0, total - ids.size)
+}
+
+/** The types that only other handlers of the consumer take. With `decodeFirst`, a row's type does not tell. */
+function typesOfOtherHandlers({ manifest, types = [] }: LimitBacklog): readonly string[] {
   if (manifest === undefined || manifest.decodeFirst) return []
-  return manifest.handlers.flatMap((one) => one.types).filter((type) => !types.includes(type))
+  return manifest.handlers.flatMap((handler) => handler.types).filter((type) => !types.includes(type))
+}
+
+/** Counts the turns that the queued events of these handlers need at most. */
+export function queuedTurns(backlogs: readonly CountedBacklog[]): number {
+  const byConsumer = Map.groupBy(backlogs, ({ queue, name }) => queue ?? consumerPart(name))
+  return [...byConsumer.values()].reduce((sum, handlers) => sum + turnsOfConsumer(handlers), 0)
 }
 
 /**
- * Counts the turns that the queued events of these handlers need at most. A message of an unknown type counts for
- * each handler of its queue, but needs a turn only for those that take its type.
+ * The sum of the handlers' `queued` can be too high, because a message of an unknown type counts for each of them. It
+ * needs a turn only for those that take its type, which gives a second upper bound.
  */
-export function queuedTurns(backlogs: readonly CountedBacklog[]): number {
-  const queues = Map.groupBy(backlogs, ({ queue, name }) => queue ?? consumerPart(name)).values()
-  return Array.from(queues, (own) => {
-    const takers = (type: string): number => own.filter(({ types }) => types?.includes(type)).length
-    const perMessage = Math.max(1, ...own.flatMap(({ types = [] }) => types).map(takers))
-    const messages = Math.max(...own.map(({ queued, unreserved }) => Math.max(queued, unreserved)))
-    const forAll = own.reduce((sum, { queued }) => sum + queued, 0)
-    return Math.min(forAll, messages * perMessage)
-  }).reduce((sum, turns) => sum + turns, 0)
+function turnsOfConsumer(handlers: readonly CountedBacklog[]): number {
+  const sumOfQueued = handlers.reduce((sum, { queued }) => sum + queued, 0)
+
+  const countTakers = (type: string): number => handlers.filter(({ types }) => types?.includes(type)).length
+  const turnsPerMessage = Math.max(1, ...handlers.flatMap(({ types = [] }) => types).map(countTakers))
+  const messages = Math.max(...handlers.map(({ queued, unreserved }) => Math.max(queued, unreserved)))
+
+  return Math.min(sumOfQueued, messages * turnsPerMessage)
 }
 
 const MAX_GROUPS = 100
@@ -102,22 +160,24 @@ export async function readFollowers(
 ): Promise<readonly RowSummary[]> {
   if (!isFifo(queue?.queueUrl ?? '')) return []
 
+  // After a redrive or replay (`round` above 0), an event is queued behind the later events of its group.
   const heads = waiting.flatMap(({ entry: { event }, row }) =>
     event?.group === undefined || event.sequence === undefined || row.round > 0
       ? []
       : { source: event.source, group: event.group, sequence: event.sequence },
   )
 
-  const rows = new Map<string, RowSummary>()
-  const ids = new Set(waiting.map(({ entry }) => entry.id))
-  let read = 0
+  const waitingIds = new Set(waiting.map(({ entry }) => entry.id))
+  const followers = new Map<string, RowSummary>()
+  let rowsRead = 0
   const reading = forEachConcurrently(heads.slice(0, MAX_GROUPS), CONCURRENT_GROUPS, async (head) => {
     for await (const row of groupRows(system, head, { from: rowKey(head).sk })) {
-      if (++read > MAX_FOLLOWERS) return
-      if (row.state === 'relayed' && !ids.has(row.id)) rows.set(row.id, row)
+      rowsRead += 1
+      if (rowsRead > MAX_FOLLOWERS) return
+      if (row.state === 'relayed' && !waitingIds.has(row.id)) followers.set(row.id, row)
     }
   })
   await ifAllowed(reading, '', new Set())
 
-  return [...rows.values()]
+  return [...followers.values()]
 }
