@@ -7,14 +7,8 @@ import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
-import {
-  FAILING_TOO_LONG_MS,
-  isPlanned,
-  type OpenEvent,
-  OVERDUE_ATTEMPTS,
-  readOpenEvents,
-  wasPostponed,
-} from './open-events.ts'
+import { FAILING_TOO_LONG_MS, isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, wasPostponed } from './open-events.ts'
+import { readOpenEvents } from './read-open-events.ts'
 
 /**
  * A handler's normal backlog: the events that wait for a rate limit, or for their next page of work. Includes events
