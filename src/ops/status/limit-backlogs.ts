@@ -9,8 +9,25 @@ import type { OpenEvent } from './open-events.ts'
 import type { PendingKind } from './pending-kinds.ts'
 import type { PlannedWaits } from './planned.ts'
 
+/*
+ * Which rate limit does each handler have now, and which events wait for it? Two sources tell, and they disagree for a
+ * while after a deployment has changed a limit:
+ *
+ * - A consumer's manifest *declares* the current limits of its handlers.
+ * - Each waiting event stores the limit under which it got its turn. A `PlannedWaits`, here called `waits`, summarizes
+ *   the events of one handler and one such limit.
+ *
+ * The result is a list of *backlogs*, each for one handler and one current limit:
+ *
+ *   1. Each declared limit has a backlog, even if no event waits.
+ *   2. Waiting events join a declared backlog of their handler, even if their limit has since been changed or renamed.
+ *   3. If the handler declares none, they form one backlog per limit name, at the rate that an event has met last.
+ */
+
+/** A consumer's queue. `planned` summarizes the waiting events of the handlers that read it. */
 export type Queue = QueueDepth & Partial<QueueTimes> & { readonly planned?: readonly PlannedWaits[] }
 
+/** What `status` has read so far. */
 export type BacklogContext = {
   readonly facts: Failures & {
     readonly at: number
@@ -27,46 +44,124 @@ export type BacklogContext = {
 
 type HandlerLimit = { readonly name: string; readonly limit: Rate }
 
-/**
- * One handler's rate limit and backlog, from up to two sources. `waits` summarizes the ledger rows of its waiting
- * events. `declared` is the rate limit setting that its consumer has recorded in the ledger.
- */
 export type LimitBacklog = HandlerLimit & {
+  /** The summary of `waiting` and `stale` together. Absent if no event waits. */
   readonly waits?: PlannedWaits
-  /** The events that have reserved a time under this limit. */
+  /** The events that have got their turn under this limit. */
   readonly waiting: readonly OpenEvent[]
-  /** The events that reserved their time before the limit was changed. Each will reserve a new one. */
+  /** The events that got their turn before the limit was changed. Each will get a new one. */
   readonly stale: readonly OpenEvent[]
+  /** The limit's entry in the manifest. Without one, `types`, `manifest` and `ledger` are absent too. */
   readonly declared?: DeclaredLimit
+  /** The event types that the handler takes under this limit. */
   readonly types?: readonly string[]
   readonly manifest?: Manifest
   readonly ledger?: LedgerTable
+  /** Undefined for a worker, and if the queue is empty or unknown. */
   readonly queue: Queue | undefined
 }
 
-const isSameRate = (a: Rate, b: Rate | undefined): boolean =>
-  a.name === b?.name && a.runs === b.runs && a.perSeconds === b.perSeconds
+/** Returns one backlog for each handler and its current rate limit, sorted by handler. */
+export function findLimitBacklogs(context: BacklogContext): readonly LimitBacklog[] {
+  const backlogs = declaredBacklogs(context)
 
-/** Whether two lines take their turns from one limit at the same rate. That is also true for a line and itself. */
-export function sharesTurns(a: LimitBacklog, b: LimitBacklog): boolean {
-  const isTogether = a.ledger && b.ledger ? a.ledger.tableName === b.ledger.tableName : a.queue && a.queue === b.queue
-  return a === b || (isSameRate(a.limit, b.limit) && Boolean(isTogether))
+  // Newest first, because the first summary of an undeclared limit sets the rate of its backlog.
+  for (const waits of newestWaitsFirst(context)) {
+    const { name, limit } = waits
+    // These events wait for their next page of work, and not for a rate limit.
+    if (limit === undefined) continue
+
+    const existing = backlogToJoin(backlogs, waits)
+    if (existing === undefined) {
+      const empty = { name, limit, waiting: [], stale: [], queue: undefined }
+      backlogs.push(withWaits(empty, waits, context))
+    } else {
+      backlogs[backlogs.indexOf(existing)] = withWaits(existing, waits, context)
+    }
+  }
+
+  return backlogs.sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** Finds the backlog that waiting events belong to, even if a deployment has changed or renamed their limit. */
+/** Returns a backlog without events for each declared limit. */
+function declaredBacklogs({ wiring, queues }: BacklogContext): LimitBacklog[] {
+  const backlogs = new Map<string, LimitBacklog>()
+  for (const { lastRun: manifest, ledger, queueUrl } of [...wiring.consumers, ...workersOf(wiring)]) {
+    const queue = queues.find((one) => one.queueUrl === queueUrl)
+    const origin = omitUndefined({ manifest, ledger })
+
+    for (const declared of manifest?.limits ?? []) {
+      const { handler: name, limit } = declared
+      const key = `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`
+      // Merge the event types, because several handlers can share one name and subscribe to different types.
+      const types = [...(backlogs.get(key)?.types ?? []), ...declared.types]
+      backlogs.set(key, { name, limit, declared, types, queue, waiting: [], stale: [], ...origin })
+    }
+  }
+  return [...backlogs.values()]
+}
+
+/** `lastRun` is the manifest of the version that has run last. */
+type Worker = {
+  readonly lastRun: Manifest | undefined
+  readonly ledger: LedgerTable | undefined
+  readonly queueUrl: undefined
+}
+
+/** Returns the workers in the shape of consumers. A manifest without a queue is a worker's. */
+function workersOf(wiring: Wiring): readonly Worker[] {
+  const manifests = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
+  const versionsByWorker = Map.groupBy(manifests, ({ name }) => name)
+  return Array.from(versionsByWorker.values(), ([lastRun]) => ({
+    lastRun,
+    ledger: lastRun?.ledger,
+    queueUrl: undefined,
+  }))
+}
+
+function newestWaitsFirst({ facts, waitingOf }: BacklogContext): readonly PlannedWaits[] {
+  const lastChange = (waits: PlannedWaits): number => Math.max(...waitingOf(waits).map(({ row }) => row.changed))
+  return (facts.planned ?? []).toSorted((a, b) => lastChange(b) - lastChange(a))
+}
+
+/** Applies rules 2 and 3. Returns undefined if the events need a new backlog. */
+function backlogToJoin(backlogs: readonly LimitBacklog[], waits: PlannedWaits): LimitBacklog | undefined {
+  const closest = limitBacklogOf(backlogs, waits)
+  if (closest === undefined) return undefined
+  return closest.declared !== undefined || closest.limit.name === waits.limit?.name ? closest : undefined
+}
+
+/** Returns the backlog with the events of `waits` added. */
+function withWaits(backlog: LimitBacklog, waits: PlannedWaits, { queues, waitingOf }: BacklogContext): LimitBacklog {
+  const events = waitingOf(waits)
+  const isCurrent = isSameRate(backlog.limit, waits.limit)
+  return {
+    ...backlog,
+    waits: joinWaits(waits, backlog.waits === undefined ? [] : [backlog.waits], backlog.limit),
+    waiting: isCurrent ? [...backlog.waiting, ...events] : backlog.waiting,
+    stale: isCurrent ? backlog.stale : [...backlog.stale, ...events],
+    queue: queues.find((queue) => queue.planned?.includes(waits)),
+  }
+}
+
+/**
+ * Finds the handler's backlog that fits waiting events best: the one with their exact limit, or else with their limit's
+ * name, or else its first. Returns undefined if it has none, or if the events do not wait for a rate limit.
+ */
 export function limitBacklogOf<One extends HandlerLimit>(
   backlogs: readonly One[],
   { name, limit }: PlannedWaits,
 ): One | undefined {
-  const own = limit === undefined ? [] : backlogs.filter((backlog) => backlog.name === name)
+  if (limit === undefined) return undefined
+  const ofHandler = backlogs.filter((backlog) => backlog.name === name)
   return (
-    own.find((backlog) => isSameRate(backlog.limit, limit)) ??
-    own.find((backlog) => backlog.limit.name === limit?.name) ??
-    own[0]
+    ofHandler.find((backlog) => isSameRate(backlog.limit, limit)) ??
+    ofHandler.find((backlog) => backlog.limit.name === limit.name) ??
+    ofHandler[0]
   )
 }
 
-/** Joins the events that wait under a handler's old and new limit. Failures are taken only from the first. */
+/** Joins the summaries for a handler's old and new limit. The example and the failures come only from `first`. */
 export function joinWaits(first: PlannedWaits, others: readonly PlannedWaits[], limit: Rate): PlannedWaits {
   const all = [first, ...others]
   return {
@@ -81,55 +176,16 @@ export function joinWaits(first: PlannedWaits, others: readonly PlannedWaits[], 
   }
 }
 
-/** Returns one line for each handler and its current rate limit, sorted by handler. */
-export function findLimitBacklogs(context: BacklogContext): readonly LimitBacklog[] {
-  const { facts, queues, waitingOf } = context
-  const backlogs = declaredBacklogs(context)
-
-  // If no consumer has recorded the handler's limit, take the one that an event has met last.
-  const changedOf = (waits: PlannedWaits): number => Math.max(...waitingOf(waits).map(({ row }) => row.changed))
-  for (const waits of (facts.planned ?? []).toSorted((a, b) => changedOf(b) - changedOf(a))) {
-    const { name, limit } = waits
-    if (limit === undefined) continue
-
-    const found = limitBacklogOf(backlogs, waits)
-    const isKnown = found !== undefined && (found.declared !== undefined || found.limit.name === limit.name)
-    const backlog: LimitBacklog = isKnown ? found : { name, limit, waiting: [], stale: [], queue: undefined }
-    const { waits: earlier = [] } = backlog
-    const list = isSameRate(backlog.limit, limit) ? 'waiting' : 'stale'
-    backlogs[isKnown ? backlogs.indexOf(found) : backlogs.length] = {
-      ...backlog,
-      waits: joinWaits(waits, [earlier].flat(), backlog.limit),
-      [list]: [...backlog[list], ...waitingOf(waits)],
-      queue: queues.find((one) => one.planned?.includes(waits)),
-    }
-  }
-
-  return backlogs.sort((a, b) => a.name.localeCompare(b.name))
+/** Whether two backlogs take their turns from one limit at the same rate. A backlog shares turns with itself. */
+export function sharesTurns(a: LimitBacklog, b: LimitBacklog): boolean {
+  return a === b || (isSameRate(a.limit, b.limit) && haveSameLedger(a, b))
 }
 
-function declaredBacklogs({ wiring, queues }: BacklogContext): LimitBacklog[] {
-  const workers = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
-  const running = [
-    ...wiring.consumers,
-    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([lastRun]) => ({
-      lastRun,
-      ledger: lastRun?.ledger,
-      queueUrl: undefined,
-    })),
-  ]
-
-  const backlogs = new Map<string, LimitBacklog>()
-  for (const { lastRun: manifest, ledger, queueUrl } of running)
-    for (const declared of manifest?.limits ?? []) {
-      const { handler: name, limit } = declared
-      const key = `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`
-      const queue = queues.find((one) => one.queueUrl === queueUrl)
-      // Merge the event types, because several handlers can share one name and subscribe to different types.
-      const types = [...(backlogs.get(key)?.types ?? []), ...declared.types]
-      const found = omitUndefined({ manifest, ledger })
-      backlogs.set(key, { name, limit, declared, types, queue, waiting: [], stale: [], ...found })
-    }
-
-  return [...backlogs.values()]
+/** A limit is shared only within one ledger. If a ledger is unknown, a common queue shows that it is the same. */
+function haveSameLedger(a: LimitBacklog, b: LimitBacklog): boolean {
+  if (a.ledger !== undefined && b.ledger !== undefined) return a.ledger.tableName === b.ledger.tableName
+  return a.queue !== undefined && a.queue === b.queue
 }
+
+const isSameRate = (a: Rate, b: Rate | undefined): boolean =>
+  a.name === b?.name && a.runs === b.runs && a.perSeconds === b.perSeconds
