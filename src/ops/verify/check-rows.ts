@@ -5,15 +5,9 @@ import { isDone, stateOf } from '../../ledger/format/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
-import {
-  type AgeThreshold,
-  classifyDelivery,
-  type DeliveryVerdict,
-  type HandlerRecord,
-  isSameEvent,
-  lastChange,
-  type QueuePosition,
-} from '../wiring/classify-delivery.ts'
+import { classifyDelivery, type DeliveryVerdict } from '../wiring/classify-delivery.ts'
+import type { AgeThreshold, QueuePosition } from '../wiring/classify-unfinished.ts'
+import { type HandlerRecord, isSameEvent, lastChange } from '../wiring/handler-records.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
 import { type Delivery, deliveriesOf, type RelayedEvent } from './deliveries.ts'

@@ -1,7 +1,7 @@
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
-import { type AgeThreshold, LOST_AFTER_MS } from '../wiring/classify-delivery.ts'
+import { type AgeThreshold, LOST_AFTER_MS } from '../wiring/classify-unfinished.ts'
 import { deniedAmong, deniedText, type Recipient, readRecipients } from '../wiring/recipients.ts'
 import type { RelayedEvent, Scope } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'

@@ -1,7 +1,7 @@
 import { isFifo } from '../../base/queue-urls.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../../table/row.ts'
-import type { HandlerRecord } from '../wiring/classify-delivery.ts'
+import type { HandlerRecord } from '../wiring/handler-records.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { VerifyContext } from './context.ts'
 import { type Delivery, type RelayedEvent, relayedEventOf } from './deliveries.ts'

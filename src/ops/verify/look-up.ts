@@ -13,16 +13,9 @@ import { type LedgerEntry, readEvent } from '../../ledger/store/ledger-entries.t
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
-import {
-  type AgeThreshold,
-  classifyUnfinished,
-  type HandlerRecord,
-  type Identity,
-  isSameEvent,
-  lastChange,
-  ownRuns,
-  subscribersSince,
-} from '../wiring/classify-delivery.ts'
+import { type AgeThreshold, classifyUnfinished } from '../wiring/classify-unfinished.ts'
+import { type HandlerRecord, type Identity, isSameEvent, lastChange } from '../wiring/handler-records.ts'
+import { ownRuns, subscribersSince } from '../wiring/owed-handlers.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { EventRouting } from '../wiring/shared-ledger.ts'
 import type { RelayedEvent } from './deliveries.ts'

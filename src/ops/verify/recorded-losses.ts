@@ -1,7 +1,7 @@
 import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import type { Identity } from '../wiring/classify-delivery.ts'
+import type { Identity } from '../wiring/handler-records.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'

@@ -7,13 +7,7 @@ import type { StoredEvent } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
-import {
-  classifyDelivery,
-  type DeliveryVerdict,
-  type HandlerRecord,
-  isSameEvent,
-  openHandlers,
-} from './classify-delivery.ts'
+import { classifyDelivery, type DeliveryVerdict } from './classify-delivery.ts'
 import {
   addressOf,
   type EventFacts,
@@ -24,6 +18,7 @@ import {
   type Subscriber,
 } from './expected-deliveries.ts'
 import { consumerPart } from './handler-names.ts'
+import { type HandlerRecord, isSameEvent, openHandlers } from './handler-records.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
 import type { Rename } from './renames.ts'
 import type { OnUncertainty, Uncertainty } from './uncertainty.ts'

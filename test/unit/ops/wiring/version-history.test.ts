@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Manifest } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
-import { classifyDelivery, subscribersSince } from '../../../../src/ops/wiring/classify-delivery.ts'
+import { classifyDelivery } from '../../../../src/ops/wiring/classify-delivery.ts'
+import { subscribersSince } from '../../../../src/ops/wiring/owed-handlers.ts'
 import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
 
 const NOW = 1_800_000_000_000
