@@ -7,8 +7,9 @@ import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
-import { createRowCheck, newGroupScanState } from '../verify/check-rows.ts'
+import { createRowCheck } from '../verify/check-rows.ts'
 import { createVerifyContext, type Loss } from '../verify/context.ts'
+import { newGroupScanState } from '../verify/count-rows.ts'
 import { emptyTally } from '../verify/findings.ts'
 
 /** An event that is unfinished after this long counts as stuck. This is about twice as long as all its retries take. */

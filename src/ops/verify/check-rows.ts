@@ -1,119 +1,108 @@
 import { forEachConcurrently } from '../../base/pool.ts'
-import { isFifo } from '../../base/queue-urls.ts'
-import { groupHash } from '../../ledger/format/open-index.ts'
-import { isDone, stateOf } from '../../ledger/format/state.ts'
+import { isDone } from '../../ledger/format/state.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
-import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
-import { classifyDelivery, type DeliveryVerdict } from '../wiring/classify-delivery.ts'
-import type { AgeThreshold, QueuePosition } from '../wiring/classify-unfinished.ts'
-import { type HandlerRecord, isSameEvent, lastChange } from '../wiring/handler-records.ts'
+import { classifyDelivery } from '../wiring/classify-delivery.ts'
+import type { AgeThreshold } from '../wiring/classify-unfinished.ts'
+import { type HandlerRecord, isSameEvent } from '../wiring/handler-records.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
-import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
+import type { Loss, VerifyContext } from './context.ts'
+import { countRows, type GroupScanState, type Lookup, type ScanPage } from './count-rows.ts'
 import { type Delivery, deliveriesOf, type RelayedEvent } from './deliveries.ts'
-import { addNote, addUnaccounted, addUnknown, type VerifyTally } from './findings.ts'
-import { renameNote } from './format-findings.ts'
+import type { VerifyTally } from './findings.ts'
 import { createLookAhead, type GroupSearches } from './look-ahead.ts'
 import {
   batchReadRecords,
   CONCURRENT_READS,
   createReader,
-  type EventRecords,
-  isAccepted,
   isOvertaken,
   type LastHandledEvent,
   type Reader,
 } from './look-up.ts'
 
-/**
- * What `verify` remembers about the earlier events of the FIFO group that it is scanning. It needs this because an
- * unfinished event is not lost if it is merely queued behind an earlier one. Consumers are identified by queue URL.
+/*
+ * What do the ledgers say about one page of scanned outbox rows? A row has one *delivery* for each destination that it
+ * was sent to. Only the *due* ones are looked up: those that are old enough, and went to a consumer (a `Recipient`)
+ * whose ledger can tell. For each consumer:
+ *
+ *   1. One cheap batch read shows that most events are finished. They need no further request.
+ *   2. For the others, find the last event of their FIFO group that was handled.
+ *   3. Read each of them with a strongly consistent query.
+ *   4. If one then looks lost, check whether it is only queued behind an earlier event of its group.
+ *
+ * Reading changes no totals. The caller counts the page afterward in one synchronous step, so a checkpoint never has a
+ * partially counted page.
  */
-export type GroupScanState = {
-  pk: string
-  /** The queues in which an earlier event of this group is still waiting, and so blocks the later events. */
-  blocked: string[]
-  /**
-   * For each queue, when an earlier event of this group last ran, in epoch milliseconds. Absent in checkpoints from
-   * older releases.
-   */
-  moved?: Record<string, number>
-  /** For each queue, when an earlier event of this group was last handled, excluding redrives and replays. */
-  handled?: Record<string, number>
-  /** Always empty. It is kept so that an older release can resume from this checkpoint after a rollback. */
-  owing: never[]
-}
 
-export const newGroupScanState = (pk: string): GroupScanState => ({
-  pk,
-  blocked: [],
-  moved: {},
-  handled: {},
-  owing: [],
-})
+/** Reads the ledgers for one page. Returns undefined if the verifier's deadline came first. Check it again then. */
+type CheckPage = (images: readonly RowImage[]) => Promise<CountPage | undefined>
+
+/** Adds the page to the totals of the `verify` run, and returns its possibly lost events in order. Never throws. */
+type CountPage = (tally: VerifyTally, scanState: GroupScanState) => readonly Loss[]
 
 type DueDelivery = Extract<Delivery, { readonly status: 'due' }>
-type DeliveryEvidence = EventRecords & Pick<QueuePosition, 'isBehind' | 'isOvertaken'>
-type LookupResult = DeliveryEvidence | 'forgotten' | 'denied'
 
-/**
- * Adds one page of scanned outbox rows to the totals of the `verify` run, and returns the page's possibly lost events
- * in order. It is synchronous and never throws, so a page is never partially counted.
- */
-type AddToTotals = (tally: VerifyTally, scanState: GroupScanState) => readonly Loss[]
+/** One `verify` run's scan of the outbox table. */
+type Scan = { readonly check: VerifyContext; readonly lookAhead: ReturnType<typeof createLookAhead> }
 
-/**
- * Returns a function that checks one scan page of the outbox table against the ledgers. Pass the pages in scan order.
- * It returns undefined if the verifier's deadline has interrupted it. That page must then be checked again.
- */
-export function createRowCheck(
-  check: VerifyContext,
-  searches: GroupSearches = {},
-): (images: readonly RowImage[]) => Promise<AddToTotals | undefined> {
-  const lookAhead = createLookAhead(check, searches)
-  return async (images) => {
-    const times = check.times()
-    const rows = images.map((image) => ({
-      image,
-      key: keyOf(image) ?? { pk: '', sk: '' },
-      deliveries: deliveriesOf(image, check, times),
-    }))
-    const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
+/** Creates the check for the pages of one scan of the outbox table. Pass it the pages in scan order. */
+export function createRowCheck(check: VerifyContext, searches: GroupSearches = {}): CheckPage {
+  const scan = { check, lookAhead: createLookAhead(check, searches) }
+  return (images) => checkPage(scan, images)
+}
 
-    const looked = new Map<Delivery, LookupResult>()
-    for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
-      const reader = createReader(recipient)
-      const prefetched = await batchReadRecords(
-        recipient,
-        own.map(({ event }) => event),
-      )
-      const open = own.filter(({ event }) => !isProvenFinished(recipient, event, prefetched.get(event), times))
-      for (const delivery of own) looked.set(delivery, { handlerRecords: prefetched.get(delivery.event) ?? [] })
+async function checkPage(scan: Scan, images: readonly RowImage[]): Promise<CountPage | undefined> {
+  const { check } = scan
+  const times = check.times()
+  const rows = images.map((image) => ({
+    image,
+    key: keyOf(image) ?? { pk: '', sk: '' },
+    deliveries: deliveriesOf(image, check, times),
+  }))
+  const page: ScanPage = { times, rows, lookups: new Map() }
 
-      // `verify` concludes that an unfinished event is lost if a later event of its FIFO group was handled. So read the
-      // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
-      // we would see event 2 as handled and wrongly report event 1.
-      const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
-      if (handled === undefined) return undefined
-
-      await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
-        const last = handled.get(delivery.event.key.pk)
-        looked.set(delivery, await lookUpConsistently(check, reader, delivery, times, last))
-      })
-    }
-
-    return (tally, scanState) =>
-      rows.flatMap(({ key, deliveries }) => {
-        if (scanState.pk !== key.pk) Object.assign(scanState, newGroupScanState(key.pk))
-        return deliveries.flatMap((one) => count({ check, times, tally, scanState, key }, one, looked.get(one)) ?? [])
-      })
+  const due = rows.flatMap(({ deliveries }) => deliveries.filter((delivery) => delivery.status === 'due'))
+  for (const [recipient, deliveries] of Map.groupBy(due, (delivery) => delivery.recipient)) {
+    const outcome = await addLookups(scan, page, recipient, deliveries)
+    if (outcome === 'out-of-time') return undefined
   }
+
+  return (tally, scanState) => countRows({ check, page, tally, scanState })
+}
+
+/** Looks up the page's due deliveries to one consumer, and adds the results to `page.lookups`. */
+async function addLookups(
+  { check, lookAhead }: Scan,
+  { times, rows, lookups }: ScanPage,
+  recipient: Recipient,
+  deliveries: readonly DueDelivery[],
+): Promise<'done' | 'out-of-time'> {
+  const events = deliveries.map(({ event }) => event)
+  const batch = await batchReadRecords(recipient, events)
+  const { finished = [], doubtful = [] } = Object.groupBy(deliveries, ({ event }) =>
+    isProvenFinished(recipient, event, batch.get(event), times) ? 'finished' : 'doubtful',
+  )
+  for (const delivery of finished)
+    lookups.set(delivery, { status: 'read', handlerRecords: batch.get(delivery.event) ?? [] })
+
+  // An unfinished event counts as lost if a later event of its FIFO group was handled. So read the later events first.
+  // In the opposite order, we could see event 1 as unfinished, both events could then run, and we would see event 2 as
+  // handled and wrongly report event 1.
+  const groups = new Set(doubtful.map(({ event }) => event.key.pk))
+  const lastHandledByGroup = await lookAhead(recipient, groups, rows, batch)
+  if (lastHandledByGroup === undefined) return 'out-of-time'
+
+  const reader = createReader(recipient)
+  await forEachConcurrently(doubtful, CONCURRENT_READS, async (delivery) => {
+    const lastHandled = lastHandledByGroup.get(delivery.event.key.pk)
+    lookups.set(delivery, await lookUpConsistently(check, reader, delivery, times, lastHandled))
+  })
+  return 'done'
 }
 
 /**
- * Whether the cheap batch read ({@link batchReadRecords}) already proves that all handlers have finished an event. If
- * not, the caller needs a strongly consistent query. The batch read covers only the handlers that the consumer has
- * recorded in its ledger.
+ * Whether the records from {@link batchReadRecords} prove that an event needs no strongly consistent query.
+ * `handlerRecords` is undefined if that read was not possible.
  */
 export function isProvenFinished(
   recipient: Recipient,
@@ -121,11 +110,15 @@ export function isProvenFinished(
   handlerRecords: readonly HandlerRecord[] | undefined,
   times: AgeThreshold,
 ): boolean {
-  if (!handlerRecords?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
-  // The batch read fetched only the rows of handlers that the consumer has recorded. Ledger rows without a `version`
-  // may come from an older release that recorded none, so there may be other, unfinished handlers.
+  if (handlerRecords === undefined) return false
+  if (!handlerRecords.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
+
+  // The batch read covers only the handlers that the consumer has recorded. Ledger rows without a `version` may come
+  // from an older release that recorded none, so there may be other, unfinished handlers.
   if (handlerRecords.length > 0 && handlerRecords.every(({ row }) => row?.version === undefined)) return false
-  return ['finished', 'ignored'].includes(classifyDelivery(event, handlerRecords, recipient, times).status)
+
+  const { status } = classifyDelivery(event, handlerRecords, recipient, times)
+  return status === 'finished' || status === 'ignored'
 }
 
 async function lookUpConsistently(
@@ -133,125 +126,20 @@ async function lookUpConsistently(
   reader: Reader,
   { recipient, event }: DueDelivery,
   times: AgeThreshold,
-  last: LastHandledEvent | undefined,
-): Promise<LookupResult> {
+  lastHandled: LastHandledEvent | undefined,
+): Promise<Lookup> {
   try {
-    const account = await reader.account(event)
-    if (account === undefined) return 'forgotten'
+    const records = await reader.account(event)
+    if (records === undefined) return { status: 'erased' }
+    if (isOvertaken(event, records, lastHandled)) return { status: 'read', ...records, isOvertaken: true }
 
-    const evidence = { ...account, isOvertaken: isOvertaken(event, account, last) }
-    if (evidence.isOvertaken) return evidence
-    const { status } = classifyDelivery(event, account.handlerRecords, recipient, { ...times, since: event.sentAt })
-    return status === 'unaccounted' ? { ...evidence, isBehind: await check.isBehind(recipient, event, last) } : evidence
+    // Looking for an earlier event costs queries, so do it only if the event would otherwise be reported.
+    const verdict = classifyDelivery(event, records.handlerRecords, recipient, { ...times, since: event.sentAt })
+    if (verdict.status !== 'unaccounted') return { status: 'read', ...records }
+    return { status: 'read', ...records, isBehind: await check.isBehind(recipient, event, lastHandled) }
   } catch (error) {
     if (!isDenied(error)) throw error
     check.unchecked.add(deniedText(recipient))
-    return 'denied'
+    return { status: 'denied' }
   }
-}
-
-type CountContext = {
-  readonly check: VerifyContext
-  readonly times: AgeThreshold
-  readonly tally: VerifyTally
-  readonly scanState: GroupScanState
-  readonly key: RowKey
-}
-
-function count(counting: CountContext, delivery: Delivery, looked: LookupResult | undefined): Loss | undefined {
-  const { tally } = counting
-  if (looked === 'forgotten') return undefined
-  if (delivery.recipient !== undefined) tally.checked += 1
-  if (delivery.status === 'unknown') addUnknown(tally, delivery.why)
-  else if (delivery.status === 'young') {
-    tally.waiting += 1
-    tally.young = (tally.young ?? 0) + 1
-  } else if (looked === undefined || looked === 'denied') addUnknown(tally, 'denied')
-  else return countSeen(counting, delivery.recipient, delivery.event, looked)
-  return undefined
-}
-
-function countSeen(
-  counting: CountContext,
-  recipient: Recipient,
-  event: RelayedEvent,
-  evidence: DeliveryEvidence,
-): Loss | undefined {
-  const { check, tally, key } = counting
-  const {
-    status,
-    handlers,
-    skipped = [],
-    renamed = [],
-    renames = [],
-    lacksManifest,
-  } = classifyInGroup(counting, recipient, event, evidence)
-  for (const name of skipped) if (!renamed.includes(name)) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
-
-  const isOwed = status === 'waiting' || status === 'unaccounted'
-  const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
-  const accepted = isOwed && isAccepted(evidence, event, handlerRecordsOf(handlers, evidence.handlerRecords))
-  if (accepted && !isExcused) {
-    tally.accepted += 1
-    return undefined
-  }
-
-  for (const rename of renames) addNote(tally, renameNote(rename))
-  if (lacksManifest) check.unchecked.add(withoutManifest(recipient))
-  if (status === 'ignored') addUnknown(tally, 'ignored')
-  if (isExcused) tally.waiting += 1
-  if (!isOwed || accepted) return undefined
-
-  const found = { id: event.id, consumer: recipient.name, handlers }
-  if (!isExcused) addUnaccounted(tally, found)
-  const { source, group } = event
-  const orderingKey = group === undefined ? key.pk : groupHash({ source, group })
-  return {
-    found,
-    isExcused,
-    recipient,
-    event,
-    names: event,
-    key: event.eventKey,
-    handlerRecords: evidence.handlerRecords,
-    orderingKey,
-  }
-}
-
-/** Classifies an event, and records in `scanState` whether it delays the later events of its FIFO group. */
-function classifyInGroup(
-  { times, scanState, key }: CountContext,
-  recipient: Recipient,
-  event: RelayedEvent,
-  evidence: DeliveryEvidence,
-): DeliveryVerdict {
-  const { queueUrl } = recipient
-  const moved = scanState.moved?.[queueUrl] ?? 0
-  const handled = scanState.handled?.[queueUrl] ?? 0
-  // If an earlier event of the group was handled recently, the group is still draining, so treat this event as queued
-  // and not as lost. Under a rate limit that can take days, and the queued events have no ledger rows to show that they
-  // are waiting.
-  const isMoving = times.now < handled + times.afterMs
-  const verdict = classifyDelivery(event, evidence.handlerRecords, recipient, {
-    ...times,
-    since: Math.max(event.sentAt, moved),
-    isBehind: evidence.isBehind === true || isMoving || scanState.blocked.includes(queueUrl),
-    isOvertaken: evidence.isOvertaken === true,
-  })
-  if (!isOrderedKey(key) || !isFifo(queueUrl)) return verdict
-
-  if (verdict.blocks && !scanState.blocked.includes(queueUrl)) scanState.blocked.push(queueUrl)
-  scanState.moved = { ...scanState.moved, [queueUrl]: Math.max(moved, lastChange(evidence.handlerRecords)) }
-  const own = evidence.handlerRecords.filter(
-    ({ row }) => stateOf(row) === 'handled' && (row?.round ?? 0) <= (event.life ?? 0),
-  )
-  scanState.handled = { ...scanState.handled, [queueUrl]: Math.max(handled, lastChange(own)) }
-  return verdict
-}
-
-/** The verifier stores and logs this text, so a log filter may depend on its wording. */
-function withoutManifest({ name, lastRun }: Recipient): string {
-  return lastRun === undefined
-    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
-    : `which handlers of ${name} should get some of its events: the version that took them has not stored its handlers`
 }
