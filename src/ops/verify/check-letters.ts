@@ -2,6 +2,7 @@ import { batchRead } from '../../aws/batch-read.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { placeInHold } from '../../ledger/format/state.ts'
 import type { OpenEntry } from '../../ledger/operations/list-open.ts'
+import type { RowImage } from '../../table/read-row.ts'
 import { itemKey, rowKey } from '../../table/row.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed } from '../unchecked.ts'
@@ -11,109 +12,157 @@ import { receiverOf } from '../wiring/namesakes.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import { isProvenFinished } from './check-rows.ts'
 import type { Loss, VerifyContext } from './context.ts'
-import { type Delivery, deliveriesOf, relayedEventOf } from './deliveries.ts'
+import { deliveriesOf, relayedEventOf } from './deliveries.ts'
 import { addUnaccounted, type VerifyTally } from './findings.ts'
 import { batchReadRecords, createReader, isAccepted, type Reader } from './look-up.ts'
 
-/**
- * Adds one item of the ledger's GSI to the totals of the `verify` run, and returns its event if it may be lost. It is
- * synchronous and never throws.
- */
-type AddToTotals = (tally: VerifyTally) => readonly Loss[]
-
-const NOTHING: AddToTotals = () => []
-
-/**
- * Returns a check for events that were sent back to the queue from the ledger, but never arrived. These are redriven
- * dead letters, and events that were waiting behind a dead letter.
+/*
+ * Was a stored message sent back to its queue, and has it never arrived? That concerns redriven dead letters, and
+ * parked events whose turn has come. The scan of the outbox table can miss them, because their rows may have expired,
+ * and events from other sources have none. So this check starts from the ledger's GSI, which has one *entry* for each
+ * event and handler. It skips an entry if:
  *
- * The check starts from the ledger, because such an event's outbox row may have expired, and events from other sources
- * have none. It skips events that the scan of the outbox table will check.
+ *   1. Its event is finished, or is a dead letter that was not redriven.
+ *   2. Its consumer (a `Recipient`) is not known, or cannot be checked.
+ *   3. It is parked, and is not yet the first of its hold.
+ *   4. Its handler is not the first by name that waits for the message. An event must count only once.
+ *   5. The scan of the outbox table deals with the event.
+ *
+ * Any other entry counts as `waiting` if it has a reason to wait, else as `accepted` if an operator has accepted its
+ * loss, and else as `unaccounted`.
  */
+
+/**
+ * Adds one entry to the totals of the `verify` run, and returns its event if a repair would resend it. It is
+ * synchronous and never throws, so a checkpoint never has a partially counted entry.
+ */
+type CountEntry = (tally: VerifyTally) => readonly Loss[]
+
+const SKIP: CountEntry = () => []
+
+/** Creates the check for the entries of one ledger. Pass it the entries in the order of the GSI. */
 export function createLetterCheck(
   check: VerifyContext,
   ledger: LedgerTable,
-): (entry: OpenEntry) => Promise<AddToTotals> {
-  const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-  let last: { readonly group: string; readonly reader: Reader } | undefined
-
-  const lookUp = async (entry: OpenEntry, recipient: Recipient): Promise<AddToTotals> => {
-    const { id, name, state, event } = entry
-    const group = `${name} ${entry.groupHash}`
-    if (last?.group !== group) last = { group, reader: createReader(recipient) }
-    const hold = state === 'parked' ? placeInHold(entry.row)?.hold : undefined
-    if (hold !== undefined && (await last.reader.head(hold))?.id !== id) return NOTHING
-
-    const account = (await last.reader.account({ id })) ?? { handlerRecords: [] }
-    const { handlerRecords } = account
-    const open = openHandlers([], handlerRecords).filter(
-      (one) => one.hasLetter && recipient.owns(one.name, { type: event?.type }),
-    )
-    const { status, handlers } = classifyUnfinished(open, recipient, check.times())
-    // The GSI has one item per event and handler. To count the event only once, count it only for its first unfinished
-    // handler.
-    if (handlers[0] !== name) return NOTHING
-
-    const scanned = await findScanned(check, recipient, entry)
-    if (scanned?.status === 'young') return NOTHING
-    const kept = scanned?.status === 'due' ? scanned.event : undefined
-    const checker = scanned?.recipient ?? recipient
-    if (kept) {
-      const records = await batchReadRecords(checker, [kept])
-      if (!isProvenFinished(checker, kept, records.get(kept), check.times())) return NOTHING
-    }
-
-    const isExcused =
-      !check.wasLost?.(recipient, { id }) && (status === 'waiting' || (await check.isBehind(recipient, event)))
-    const accepted = isAccepted(account, { id }, open)
-
-    return (tally) => {
-      const found = { id, consumer: recipient.name, handlers }
-      if (kept === undefined) tally.checked += 1
-      if (isExcused) tally.waiting += 1
-      else if (accepted) tally.accepted += 1
-      else addUnaccounted(tally, found)
-      return accepted
-        ? []
-        : [{ found, isExcused, recipient, names: event, key: event?.key, handlerRecords, orderingKey: entry.groupHash }]
-    }
-  }
+): (entry: OpenEntry) => Promise<CountEntry> {
+  const recipients = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
+  // The entries of one handler and group are adjacent. They share a reader, which reads the head of their hold once.
+  let current: { readonly group: string; readonly reader: Reader } | undefined
 
   return async (entry) => {
-    const { name, state, queue } = entry
-    const origin =
-      sharing.find(({ queueUrls }) => queueUrls.some((url) => queueName(url) === queue)) ??
-      sharing.find(({ names }) => names.some((one) => name.startsWith(`${one}/`)))
-    const recipient = origin && receiverOf(sharing, origin, name, entry.event?.type)
-    const isAtRest = state === 'done' || ((state === 'dead' || state === 'unknown') && entry.redrivenAt === undefined)
-    if (recipient === undefined || recipient.unknown !== undefined || isAtRest) return NOTHING
+    if (needsNoMessage(entry)) return SKIP
+    const recipient = recipientOf(recipients, entry)
+    if (recipient === undefined || recipient.unknown !== undefined) return SKIP
 
-    return (await ifAllowed(lookUp(entry, recipient), deniedText(recipient), check.unchecked)) ?? NOTHING
+    const group = `${entry.name} ${entry.groupHash}`
+    if (current?.group !== group) current = { group, reader: createReader(recipient) }
+
+    const checking = checkEntry(check, recipient, current.reader, entry)
+    return (await ifAllowed(checking, deniedText(recipient), check.unchecked)) ?? SKIP
+  }
+}
+
+/** The state `unknown` is a stored message whose ledger row is missing. It can be redriven like a dead letter. */
+function needsNoMessage({ state, redrivenAt }: OpenEntry): boolean {
+  if (state === 'dead' || state === 'unknown') return redrivenAt === undefined
+  return state === 'done'
+}
+
+/** Finds the consumer that the message came from, or the namesake that its handler has moved to. */
+function recipientOf(recipients: readonly Recipient[], { name, queue, event }: OpenEntry): Recipient | undefined {
+  const origin =
+    recipients.find(({ queueUrls }) => queueUrls.some((url) => queueName(url) === queue)) ??
+    recipients.find(({ names }) => names.some((consumer) => name.startsWith(`${consumer}/`)))
+  return origin && receiverOf(recipients, origin, name, event?.type)
+}
+
+/** Rules 3 to 5, which need reads, and the count. */
+async function checkEntry(
+  check: VerifyContext,
+  recipient: Recipient,
+  reader: Reader,
+  entry: OpenEntry,
+): Promise<CountEntry> {
+  const { id, name, event } = entry
+  const hold = entry.state === 'parked' ? placeInHold(entry.row)?.hold : undefined
+  if (hold !== undefined && (await reader.head(hold))?.id !== id) return SKIP
+
+  // An event that was erased with `forget` has no records, so no handler waits for it.
+  const records = (await reader.account({ id })) ?? { handlerRecords: [] }
+  const { handlerRecords } = records
+  const awaitingMessage = openHandlers([], handlerRecords).filter(
+    (record) => record.hasLetter && recipient.owns(record.name, { type: event?.type }),
+  )
+  const { status, handlers } = classifyUnfinished(awaitingMessage, recipient, check.times())
+  if (handlers[0] !== name) return SKIP
+
+  const scan = await predictScan(check, recipient, entry)
+  if (scan === 'deals-with-it') return SKIP
+
+  // A reason to wait does not excuse an event that is already known as lost.
+  const wasLost = check.wasLost?.(recipient, { id })
+  const isExcused = !wasLost && (status === 'waiting' || (await check.isBehind(recipient, event)))
+  const wasAccepted = isAccepted(records, { id }, awaitingMessage)
+  const found = { id, consumer: recipient.name, handlers }
+  const loss = {
+    found,
+    isExcused,
+    recipient,
+    names: event,
+    key: event?.key,
+    handlerRecords,
+    orderingKey: entry.groupHash,
+  }
+
+  return (tally) => {
+    if (scan === 'misses-it') tally.checked += 1
+    if (isExcused) tally.waiting += 1
+    else if (wasAccepted) tally.accepted += 1
+    else addUnaccounted(tally, found)
+    return wasAccepted ? [] : [loss]
   }
 }
 
 /**
- * Checks whether the scan of the outbox table will also check this event for this consumer, so that the caller does not
- * count it twice. If so, returns the delivery that the scan will see.
+ * What the scan of the outbox table will do with an entry's event:
+ *
+ * - `deals-with-it`: it counts the event as too recent to check, or reads all its records, including this entry's.
+ * - `takes-it-for-finished`: it counts the event as `checked`, but stops after its cheap batch read. That read covers
+ *   only the rows of known handlers, and no stored messages, so the scan will not notice this entry.
+ * - `misses-it`: it finds no row for the event, or cannot trace the row to this consumer.
  */
-async function findScanned(
-  check: VerifyContext,
-  recipient: Recipient,
-  { id, name, event: names }: OpenEntry,
-): Promise<Delivery | undefined> {
-  const { dynamo: client, outboxTable: tableName, clock } = check.system
-  if (tableName === undefined || names === undefined) return undefined
+type ScanOutcome = 'deals-with-it' | 'takes-it-for-finished' | 'misses-it'
 
-  const { source, group, sequence, key = names.id ?? id } = names
-  const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
-  const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
-  if (image === undefined || !id.startsWith(relayedEventOf(image)?.id ?? id)) return undefined
+async function predictScan(check: VerifyContext, recipient: Recipient, entry: OpenEntry): Promise<ScanOutcome> {
+  const image = await readOutboxRow(check, entry)
+  if (image === undefined) return 'misses-it'
 
   // An event from before a move was sent only to the handler's former consumer, so the scan checks it there.
   const event = relayedEventOf(image)
-  const isFormer = (one?: Recipient): boolean =>
-    one?.ledgerTable === recipient.ledgerTable && one.share !== undefined && one.owns(name, event)
-  return deliveriesOf(image, check, check.times()).find(
-    (one) => (one.recipient === recipient || isFormer(one.recipient)) && one.status !== 'unknown',
-  )
+  const isFormerConsumer = (other: Recipient): boolean =>
+    other.ledgerTable === recipient.ledgerTable && other.share !== undefined && other.owns(entry.name, event)
+  const delivery = deliveriesOf(image, check, check.times())
+    .filter((one) => one.status !== 'unknown')
+    .find((one) => one.recipient === recipient || isFormerConsumer(one.recipient))
+  if (delivery === undefined) return 'misses-it'
+  if (delivery.status === 'young') return 'deals-with-it'
+
+  const batch = await batchReadRecords(delivery.recipient, [delivery.event])
+  const looksFinished = isProvenFinished(delivery.recipient, delivery.event, batch.get(delivery.event), check.times())
+  return looksFinished ? 'takes-it-for-finished' : 'deals-with-it'
+}
+
+/** Returns undefined if the event has no outbox row, or if another event has taken its place in the table. */
+async function readOutboxRow({ system }: VerifyContext, { id, event }: OpenEntry): Promise<RowImage | undefined> {
+  const { dynamo: client, outboxTable: tableName, clock } = system
+  if (tableName === undefined || event === undefined) return undefined
+
+  const { source, group, sequence, key = event.id ?? id } = event
+  const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
+  const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
+  if (image === undefined) return undefined
+
+  // The ledger's id can have a suffix, which tells apart the events of two sources with one id.
+  const idInRow = relayedEventOf(image)?.id
+  return idInRow === undefined || id.startsWith(idInRow) ? image : undefined
 }
