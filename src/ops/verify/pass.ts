@@ -11,7 +11,7 @@ import type { Loss, VerifyContext } from './context.ts'
 import { type GroupScanState, newGroupScanState } from './count-rows.ts'
 import { addNote, addUnchecked, emptyTally, type VerifyTally } from './findings.ts'
 import type { GroupSearches } from './look-ahead.ts'
-import { removedHandlers } from './repair-targets.ts'
+import { removedHandlers } from './removed-handlers.ts'
 
 /**
  * The checkpoint of one `verify` run, which first reads the dead letters in the ledgers and then scans the outbox
