@@ -8,18 +8,35 @@ import {
   type VerifierState,
   writeVerifierState,
 } from './dynamo-verifier-state.ts'
-import { findingsOf, MAX_EVENTS } from './findings.ts'
+import { type Findings, findingsOf, MAX_EVENTS } from './findings.ts'
 import { countLookedUp } from './format-findings.ts'
 import { beginPass, continuePass } from './pass.ts'
 import {
   collectLosses,
   hasExpired,
+  MAX_LISTED_LOSSES,
   mergeLosses,
   noLosses,
+  type RecordedLoss,
   type RecordedLosses,
   recheckLosses,
   totalOf,
 } from './recorded-losses.ts'
+
+/*
+ * The verifier scans for lost events once a day. A scan can take many invocations, so its state is stored:
+ *
+ *   losses    the recorded lost events, which raise the alarm. They are `listed` by id, or only `counted` if too many
+ *   running   the scan in progress: its position and totals (`pass`), and the new losses that it has `found`
+ *   last      the result of the last complete scan
+ *
+ * Each invocation takes these steps:
+ *
+ *   1. Recheck the listed losses in the ledgers, and drop those that are resolved.
+ *   2. Begin a scan, if one is due and none is running.
+ *   3. Continue the scan until the deadline, and save a checkpoint every minute.
+ *   4. Once the scan is complete, add what it has found to `losses`.
+ */
 
 export type VerifierRun = {
   /**
@@ -42,41 +59,150 @@ export type VerifierReport = {
   readonly isLate: boolean
 }
 
+type Scan = NonNullable<VerifierState['running']>
+
 const DAY_MS = 86_400_000
 /** Interval between checkpoints, and so the most work that a crash can lose. */
 const STORE_EVERY_MS = 60_000
 
 /**
- * Runs one invocation of the verifier. It rechecks the lost events that it has recorded, and then starts or resumes the
- * daily scan. Its state is saved with optimistic locking. If two invocations overlap, one of them stops, so no row is
- * counted twice.
+ * Runs one invocation of the verifier. Its state is saved with optimistic locking. If two invocations overlap, one of
+ * them stops, so no row is counted twice.
  *
  * On an AWS SDK error, it saves its checkpoint and rethrows.
  */
 export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: VerifierRun): Promise<VerifierReport> {
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
-  const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
+  const initial = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
 
   // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
   // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
   // team, which has granted no access.
-  const opened = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
-  const check = { ...opened, until }
+  const context = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
+  const check = { ...context, until }
 
-  const state = await review(check, read.state)
-  const isSame = JSON.stringify(state) === JSON.stringify(read.state)
-  let stored = isSame ? read : await writeVerifierState(system, read, state)
+  const state = await recheckAndBeginScan(check, initial.state)
+  const isUnchanged = JSON.stringify(state) === JSON.stringify(initial.state)
 
-  while (stored?.state.running !== undefined && clock.now() < until)
-    stored = await advance(check, stored, stored.state.running, Math.min(until, clock.now() + STORE_EVERY_MS))
+  // `saved` becomes undefined if another process has written the state. Then stop, and report what it has written.
+  let saved = isUnchanged ? initial : await writeVerifierState(system, initial, state)
+  while (saved?.state.running !== undefined && clock.now() < until) {
+    const checkpointAt = Math.min(until, clock.now() + STORE_EVERY_MS)
+    saved = await scanAndSave(check, saved, saved.state.running, checkpointAt)
+  }
 
-  const latest = stored ?? (await readVerifierState(system)) ?? read
+  const latest = saved ?? (await readVerifierState(system)) ?? initial
   return reportOf(latest.state, clock.now())
 }
 
-export function isLate({ since, last }: VerifierState, now: number): boolean {
-  return now - (last?.ended ?? since) >= VERIFIER.lateDays * DAY_MS
+/** Steps 1 and 2. */
+async function recheckAndBeginScan(check: VerifyContext, state: VerifierState): Promise<VerifierState> {
+  const { losses, last, running } = state
+  const { now } = check.times()
+  const isNewDay = last === undefined || now - last.began >= DAY_MS
+
+  // Recheck all losses once a day. On other invocations, stop once 1,000 are confirmed as still lost. The alarm then
+  // stays on, whatever the rest would show.
+  const enough = isNewDay && running === undefined ? MAX_LISTED_LOSSES : MAX_EVENTS
+  const { open: remaining } = await recheckLosses(check, losses.listed, enough)
+  const rechecked = { ...state, losses: { ...losses, listed: remaining }, running }
+  if (running !== undefined) return rechecked
+
+  // Resolved losses suggest a repair. The counted ones have no ids to recheck, so only a scan can show that they are
+  // resolved too. It cannot see those whose outbox rows have expired.
+  const wereSomeResolved = remaining.length < losses.listed.length
+  const mayClearCounted = wereSomeResolved && losses.counted.some((counted) => !hasExpired(counted, now))
+  // The last scan skipped checks, and the consumers or IAM permissions have changed since.
+  const mayCheckMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
+
+  const isScanDue = isNewDay || mayClearCounted || mayCheckMore
+  return isScanDue ? { ...rechecked, running: { pass: beginPass(now), found: noLosses() } } : rechecked
+}
+
+/** Step 3, up to one checkpoint. Returns undefined if another process has written the state in the meantime. */
+async function scanAndSave(
+  check: VerifyContext,
+  saved: StoredState,
+  scan: Scan,
+  checkpointAt: number,
+): Promise<StoredState | undefined> {
+  // `continueScan` updates `scan` in place, one whole step at a time. So this stays current, even after an error.
+  const checkpoint = { ...saved.state, running: scan }
+
+  let next: VerifierState
+  try {
+    await continueScan(check, scan, checkpoint.losses, checkpointAt)
+    next = scan.pass.whole ? await concludeScan(check, checkpoint, scan) : checkpoint
+  } catch (error) {
+    // Try to save the checkpoint, but ignore a failure so that the original error is thrown.
+    await writeVerifierState(check.system, saved, checkpoint).catch(() => {})
+    throw error
+  }
+
+  return writeVerifierState(check.system, saved, next)
+}
+
+/** Advances `pass` until it is complete or the time is `end`. Adds each loss that is not yet `recorded` to `found`. */
+function continueScan(
+  check: VerifyContext,
+  { pass, found }: Scan,
+  recorded: RecordedLosses,
+  end: number,
+): Promise<void> {
+  const stop = new AbortController()
+  const onProgress = (): void => {
+    if (check.system.clock.now() >= end) stop.abort()
+  }
+  return continuePass(check, pass, { signal: stop.signal, onProgress, onLosses: collectLosses(check, recorded, found) })
+}
+
+/**
+ * Step 4. The scan may have seen only a backlog that has drained since, so the losses are rechecked before they raise
+ * the alarm. If the deadline comes before one is confirmed, the scan stays `running` for the next invocation to
+ * conclude.
+ */
+async function concludeScan(check: VerifyContext, state: VerifierState, { pass, found }: Scan): Promise<VerifierState> {
+  const findings = findingsOf(pass.tally)
+  const wasDenied = findings.unchecked !== undefined && Boolean(findings.unknownBecause?.denied)
+  const merged = mergeLosses(check, state.losses, found, wasDenied)
+  const last = summaryOf(check, findings, pass.began)
+
+  const { open: remaining, isUndecided } = await recheckLosses(check, merged.listed, MAX_EVENTS)
+  if (!isUndecided)
+    return { ...state, losses: { listed: remaining, counted: merged.counted }, last, running: undefined }
+
+  // The recheck reached only resolved losses. Drop them, so that the next invocation gets further.
+  const unreached = new Set(remaining)
+  const resolved = new Set(merged.listed.filter((loss) => !unreached.has(loss)))
+  return { ...state, losses: without(state.losses, resolved), running: { pass, found: without(found, resolved) } }
+}
+
+function without(losses: RecordedLosses, resolved: ReadonlySet<RecordedLoss>): RecordedLosses {
+  return { ...losses, listed: losses.listed.filter((loss) => !resolved.has(loss)) }
+}
+
+function summaryOf(check: VerifyContext, findings: Findings, began: number): NonNullable<VerifierState['last']> {
+  const { checked, waiting, unknown, unchecked = [] } = findings
+  return {
+    began,
+    ended: check.times().now,
+    checked,
+    lookedUp: countLookedUp(findings),
+    waiting,
+    unknown,
+    unchecked,
+    consumers: check.recipients.all.map(({ name }) => name),
+    sight: accessFingerprint(check),
+  }
+}
+
+/** Changes when a consumer is added or removed, when its number of manifests changes, or when IAM access changes. */
+function accessFingerprint({ recipients }: VerifyContext): string {
+  return recipients.all
+    .map(({ name, unknown, manifests }) => `${name} ${unknown ?? manifests.length}`)
+    .sort()
+    .join()
 }
 
 function reportOf(state: VerifierState, now: number): VerifierReport {
@@ -85,106 +211,7 @@ function reportOf(state: VerifierState, now: number): VerifierReport {
   return { unaccounted: totalOf(losses), unchecked, seen: running?.pass.seen, isLate: isLate(state, now) }
 }
 
-/** Removes resolved losses from the verifier's state, and starts a new scan if one is due. */
-async function review(check: VerifyContext, state: VerifierState): Promise<VerifierState> {
-  const { losses, last } = state
-  const { now } = check.times()
-  const isNewDay = last === undefined || now - last.began >= DAY_MS
-  // Recheck all recorded lost events once a day. On other invocations, stop once 1,000 are confirmed as still lost. The
-  // alarm for lost events then stays on, whatever the rest would show.
-  const { open: listed } = await recheckLosses(
-    check,
-    losses.listed,
-    isNewDay && !state.running ? undefined : MAX_EVENTS,
-  )
-
-  // Besides the daily scan, start a scan in two cases:
-  // - Some lost events were resolved, which suggests a repair. Others were only counted, without ids to recheck, so
-  //   only a scan can show that they are resolved too.
-  // - The last scan skipped checks, and the consumers or IAM permissions have changed since.
-  const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
-  const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
-  const isDue = isNewDay || wasRepaired || seesMore
-
-  const running = state.running ?? (isDue ? { pass: beginPass(now), found: noLosses() } : undefined)
-  return { ...state, losses: { ...losses, listed }, running }
-}
-
-function accessFingerprint({ recipients }: VerifyContext): string {
-  return recipients.all
-    .map(({ name, unknown, manifests }) => `${name} ${unknown ?? manifests.length}`)
-    .sort()
-    .join()
-}
-
-/**
- * Continues the scan until the time `end`, and saves the state. Returns undefined if another process has written the
- * state in the meantime.
- */
-async function advance(
-  check: VerifyContext,
-  stored: StoredState,
-  { pass, found }: NonNullable<VerifierState['running']>,
-  end: number,
-): Promise<StoredState | undefined> {
-  const { system } = check
-  const { state } = stored
-  const stop = new AbortController()
-  const onProgress = (): void => {
-    if (system.clock.now() >= end) stop.abort()
-  }
-  const onLosses = collectLosses(check, state.losses, found)
-
-  let next = state
-  try {
-    await continuePass(check, pass, { signal: stop.signal, onProgress, onLosses })
-    if (pass.whole) next = await conclude(check, state, { pass, found })
-  } catch (error) {
-    // Try to save the checkpoint, but ignore a failure so that the original error is thrown.
-    await writeVerifierState(system, stored, state).catch(() => {})
-    throw error
-  }
-
-  return writeVerifierState(system, stored, next)
-}
-
-/** Rechecks the losses of a complete scan, and makes them the verifier's result. */
-async function conclude(
-  check: VerifyContext,
-  state: VerifierState,
-  { pass, found }: NonNullable<VerifierState['running']>,
-): Promise<VerifierState> {
-  const findings = findingsOf(pass.tally)
-  const { checked, waiting, unknown, unknownBecause, unchecked = [] } = findings
-  const wasDenied = unchecked.length > 0 && Boolean(unknownBecause?.denied)
-  const { listed, counted } = mergeLosses(check, state.losses, found, wasDenied)
-  const consumers = check.recipients.all.map(({ name }) => name)
-  const times = { began: pass.began, ended: check.times().now }
-
-  const { open, isUndecided } = await recheckLosses(check, listed, MAX_EVENTS)
-  if (isUndecided) {
-    // The scan may have seen only a backlog that has drained since, so its findings must not raise the alarm yet.
-    const resolved = new Set(listed.slice(0, -open.length))
-    const unresolved = (losses: RecordedLosses): RecordedLosses => ({
-      ...losses,
-      listed: losses.listed.filter((loss) => !resolved.has(loss)),
-    })
-    return { ...state, losses: unresolved(state.losses), running: { pass, found: unresolved(found) } }
-  }
-
-  return {
-    ...state,
-    losses: { listed: open, counted },
-    last: {
-      ...times,
-      checked,
-      lookedUp: countLookedUp(findings),
-      waiting,
-      unknown,
-      unchecked,
-      consumers,
-      sight: accessFingerprint(check),
-    },
-    running: undefined,
-  }
+/** Whether the verifier has not completed a scan for two days. */
+export function isLate({ since, last }: VerifierState, now: number): boolean {
+  return now - (last?.ended ?? since) >= VERIFIER.lateDays * DAY_MS
 }
