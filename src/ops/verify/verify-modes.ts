@@ -1,0 +1,150 @@
+import { omitUndefined } from '../../base/members.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
+import type { HistoryEntry } from '../../table/history.ts'
+import { warnBeforeRepair } from '../pause/in-flight.ts'
+import { readQueueDepth } from '../store/sqs-queues.ts'
+import { foreseeAttributeWarnings } from '../stored-messages/send-again.ts'
+import { ifAllowed, undefinedIfEmpty } from '../unchecked.ts'
+import type { WithWarnings } from '../wiring/handler-names.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import { acceptLoss } from './accept.ts'
+import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
+import { findLosses, type VerifyCall } from './find-losses.ts'
+import { addNote, type Findings, findingsOf, type UnaccountedEvent } from './findings.ts'
+import { CONCURRENT_READS } from './look-up.ts'
+import { createOrderWatch, type OrderWatch } from './overtaken-groups.ts'
+import { watchRecentEvents } from './recent-losses.ts'
+import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
+import { repairTargetsOf } from './repair-targets.ts'
+
+/*
+ * What does `verify` do with the losses that it finds? All four modes run the same scan, which hands them the losses in
+ * batches. A loss is *excused* if its event seems to be only waiting.
+ *
+ *   mode           does with each loss                     adds to the findings
+ *   reportLosses   nothing                                 warnings about recent events
+ *   planRepair     counts what a repair would do           `planned`, and warnings about the repair
+ *   repairLosses   resends it, even if it is excused       the counts of the repair, and warnings
+ *   acceptLosses   accepts it, unless it is excused        `noted`
+ *
+ * The first three also report the groups whose order a repair can break (`overtaken`).
+ */
+
+/** Who acts, when and why, for the audit trail. */
+type Act = Omit<HistoryEntry, 'action'>
+
+/** With `watchesRecent`, it also compares the events that are too recent to be reported with the queues' lengths. */
+export async function reportLosses(
+  call: VerifyCall,
+  { watchesRecent }: { readonly watchesRecent: boolean },
+): Promise<Findings & WithWarnings> {
+  const { check, pass } = call
+  const order = createOrderWatch(check)
+  const recent = watchesRecent ? await watchRecentEvents(check) : undefined
+
+  const { gone } = await findLosses(call, { order, onRows: recent?.noteRows })
+  for (const note of recent?.notes() ?? []) addNote(pass.tally, note)
+  if (gone > 0)
+    addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
+
+  const findings = await findingsWithOrder(call, order)
+  return { ...findings, ...warningsField(recent?.warnings() ?? []) }
+}
+
+export async function planRepair(
+  call: VerifyCall,
+): Promise<Findings & WithWarnings & { readonly planned: RepairCounts }> {
+  const { check } = call
+  const order = createOrderWatch(check)
+  const outcomes = createOutcomes()
+  const messageCounts = new Map<Recipient, number>()
+  const attributeWarnings = new Set<string>()
+
+  const onLosses = (losses: readonly Loss[]): void => {
+    for (const loss of losses) {
+      const { isSent, isWhole } = repairTargetsOf(check, loss)
+      outcomes.add(isWhole ? 'sent' : 'removed', loss)
+      if (isSent) messageCounts.set(loss.recipient, (messageCounts.get(loss.recipient) ?? 0) + 1)
+      for (const warning of attributeWarningsOf(check, loss)) attributeWarnings.add(warning)
+    }
+  }
+  const { gone, unknown } = await findLosses(call, { order, onLosses })
+  outcomes.add('gone', { amount: gone })
+  outcomes.add('unknown', { amount: unknown })
+
+  const findings = await findingsWithOrder(call, order)
+  const queueWarnings = await warnOfCrowdedQueues(check, messageCounts)
+  return { ...findings, planned: outcomes.counts(), ...warningsField([...queueWarnings, ...attributeWarnings]) }
+}
+
+export async function repairLosses(
+  call: VerifyCall,
+  act: Act,
+  perSecond: number,
+): Promise<Findings & WithWarnings & RepairCounts> {
+  const { check, options } = call
+  const order = createOrderWatch(check)
+  const outcomes = createOutcomes()
+  const resend = createRepair(check, { act, perSecond, signal: options.signal, report: outcomes.add })
+  const attributeWarnings = new Set<string>()
+
+  const onLosses = (losses: readonly Loss[]): Promise<void> => {
+    for (const warning of losses.flatMap((loss) => attributeWarningsOf(check, loss))) attributeWarnings.add(warning)
+    return resend(losses)
+  }
+  const { gone, unknown } = await findLosses(call, { order, onLosses })
+  outcomes.add('gone', { amount: gone })
+  outcomes.add('unknown', { amount: unknown })
+
+  const findings = await findingsWithOrder(call, order)
+  return { ...findings, ...outcomes.counts(), ...warningsField(attributeWarnings) }
+}
+
+/** `sign` returns the audit fields with the current time. */
+export async function acceptLosses(
+  call: VerifyCall,
+  sign: () => Act,
+): Promise<Findings & { readonly noted: { readonly count: number; readonly events: readonly UnaccountedEvent[] } }> {
+  const { pass, earlier } = call
+  const onLosses = (losses: readonly Loss[]): Promise<void> => {
+    const unexcused = losses.filter(({ isExcused }) => !isExcused)
+    return forEachConcurrently(unexcused, CONCURRENT_READS, (loss) => acceptLoss(loss, sign()))
+  }
+  await findLosses(call, { onLosses })
+  if (pass.whole) await earlier?.accept(sign())
+
+  // The scan has counted these events as unaccounted, but they are accepted now.
+  const { unaccounted: count, events, accepted } = pass.tally
+  const findings = findingsOf({ ...pass.tally, unaccounted: 0, events: [], accepted: accepted + count })
+  return { ...findings, noted: { count, events } }
+}
+
+async function findingsWithOrder({ pass }: VerifyCall, order: OrderWatch): Promise<Findings> {
+  const findings = findingsOf(pass.tally)
+  const overtaken = undefinedIfEmpty(await order.groups())
+  return { ...findings, ...omitUndefined({ overtaken }) }
+}
+
+/** Returns the warnings about the message attributes of the stored messages that a repair resends for this loss. */
+function attributeWarningsOf(check: VerifyContext, loss: Loss): readonly string[] {
+  const { handlers } = repairTargetsOf(check, loss)
+  const entries = handlerRecordsOf(handlers, loss.handlerRecords).flatMap(({ ledgerEntry }) => ledgerEntry ?? [])
+  return entries.flatMap((entry) => foreseeAttributeWarnings(entry))
+}
+
+/** Warns of each queue that the repair's messages would crowd. A queue that IAM denies access to is left out. */
+async function warnOfCrowdedQueues(
+  { system }: VerifyContext,
+  messageCounts: ReadonlyMap<Recipient, number>,
+): Promise<readonly string[]> {
+  const warnings = await Promise.all(
+    Array.from(messageCounts, async ([{ name, queueUrl }, messages]) => {
+      const depth = await ifAllowed(readQueueDepth(system.sqs, queueUrl), '', new Set())
+      return depth && warnBeforeRepair(name, depth, messages)
+    }),
+  )
+  return warnings.flatMap((warning) => warning ?? [])
+}
+
+const warningsField = (warnings: Iterable<string>): WithWarnings =>
+  omitUndefined({ warnings: undefinedIfEmpty(warnings) })
