@@ -10,10 +10,19 @@ import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { chooseNamesake } from './choose-namesake.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
 
-/**
- * Finds the consumer to replay into. It matches the names in `system.consumers` first, then the names passed to
- * `createConsumer`. Throws `INVALID_SETTING` unless exactly one consumer matches.
+/*
+ * Into which consumer's queue does a replay send? The wanted name is the option `consumer` (`--into`), or else the part
+ * before the `/` of the first handler. A consumer has two names, which can differ: its *listed* name in
+ * `system.consumers`, and the name in its code, which it passes to `createConsumer`.
+ *
+ *   1. Match the listed names. If none fits, match the names in the code.
+ *   2. Reject the name if nothing matches.
+ *   3. Reject it if the matches have different queues, unless they are namesakes.
+ *   4. Reject it if several matches have the handler, as during a move, unless it is the listed name of exactly one.
+ *   5. Among the match and its namesakes, choose the one that has the handlers now.
  */
+
+/** Finds the consumer to replay into. Throws `INVALID_SETTING` unless exactly one consumer matches. */
 export async function findConsumer(
   system: CheckedSystem,
   { consumer: into, handlers = [], type }: ReplayOptions,
@@ -21,43 +30,84 @@ export async function findConsumer(
 ): Promise<WiredConsumer> {
   const [handler = ''] = handlers
   const name = into ?? consumerPart(handler)
-  const named = byName(system.consumers, name, into)
-  // If the name already identifies the consumer, read only its ledger, because IAM may deny access to the other
-  // ledgers.
-  const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
-  const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [] }, unchecked)
-
-  const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
-  const { consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
-  const [first] = same
-  const isApart = ({ queueUrl }: ConsumerResources): boolean =>
-    first !== undefined && ![first, ...(first.namesakes ?? [])].some((one) => one.queueUrl === queueUrl)
-
-  // During a move, two namesakes have the handler. Only the listed name says which of them is the old one.
   const types = valuesOf(type)
-  const isTaker = (one: WiredConsumer): boolean =>
-    types.length === 0 ? runsHandler(one, handler) : types.some((wanted) => runsHandler(one, handler, wanted))
-  const isUndecided = named.length !== 1 && same.filter(isTaker).length > 1
-  if (isUndecided || [...same, ...named].some(isApart)) {
-    const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
-    throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
-  }
-  if (first !== undefined) return chooseNamesake(first, handlers, types, into !== undefined && named.length === 1)
 
-  const hint =
-    (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
-    didYouMean(
-      name,
-      consumers.map((one) => one.name),
-    )
-  const rule = `must be one of the system's consumers: ${namesOf(consumers) || 'none'}`
-  throw new OutboxError('INVALID_SETTING', `consumer ${rule}.${hint}`, { details: { path: 'consumer' } })
+  const listed = listedAs(system.consumers, name, into)
+  const candidates = await readCandidates(system, listed[0], unchecked)
+  const matches = matchesAmong(candidates, listed[0], name)
+
+  const [match] = matches
+  if (match === undefined) throw notFoundError(candidates, name, into === undefined ? handler : undefined)
+
+  const isListedOnce = listed.length === 1
+  const hasUnrelatedMatch = [...matches, ...listed].some((other) => !isSameOrNamesake(match, other))
+  const withHandler = matches.filter((consumer) => runsHandlerForAny(consumer, handler, types))
+  if (hasUnrelatedMatch || (withHandler.length > 1 && !isListedOnce)) throw ambiguousError(name, listed, matches)
+
+  const isExplicitChoice = into !== undefined && isListedOnce
+  return chooseNamesake(match, handlers, types, isExplicitChoice)
 }
 
-function byName(consumers: readonly ConsumerResources[], name: string, into?: string): readonly ConsumerResources[] {
-  const same = consumers.filter((one) => one.name === name)
+/** Returns the consumers with this listed name. */
+function listedAs(consumers: readonly ConsumerResources[], name: string, into?: string): readonly ConsumerResources[] {
+  const byName = consumers.filter((consumer) => consumer.name === name)
+  if (byName.length > 0) return byName
+
   // The `dev` command names each queue after the consumer's file, so accept that file name too.
-  return same.length > 0 ? same : consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${into}.fifo`))
+  return consumers.filter(({ queueUrl }) => queueUrl.endsWith(`/${into}.fifo`))
 }
 
-const namesOf = (consumers: readonly ConsumerResources[]): string => consumers.map(({ name }) => name).join(', ')
+/**
+ * Returns the consumers that the replay may go to, with their manifests. If a listed name fits, it reads only that
+ * consumer's ledger, because IAM may deny access to the others.
+ */
+async function readCandidates(
+  system: CheckedSystem,
+  listed: ConsumerResources | undefined,
+  unchecked: SkippedChecks,
+): Promise<readonly WiredConsumer[]> {
+  const consumers = system.consumers.filter(
+    ({ ledgerTable }) => listed === undefined || ledgerTable === listed.ledgerTable,
+  )
+  const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [] }, unchecked)
+  return deployed.consumers
+}
+
+/** Rule 1. `matchConsumer` tries the listed names first, and then the names in the code. */
+function matchesAmong(
+  candidates: readonly WiredConsumer[],
+  listed: ConsumerResources | undefined,
+  name: string,
+): readonly WiredConsumer[] {
+  if (listed === undefined) return matchConsumer(candidates, { name }).consumers
+
+  const withListedName = candidates.filter((consumer) => consumer.name === listed.name)
+  return matchConsumer(withListedName, { name: listed.name }).consumers
+}
+
+function isSameOrNamesake(consumer: WiredConsumer, other: ConsumerResources): boolean {
+  return [consumer, ...(consumer.namesakes ?? [])].some(({ queueUrl }) => queueUrl === other.queueUrl)
+}
+
+/** Whether the consumer has the handler for one of the selected types. If none is selected, any type counts. */
+function runsHandlerForAny(consumer: WiredConsumer, handler: string, types: readonly string[]): boolean {
+  if (types.length === 0) return runsHandler(consumer, handler)
+  return types.some((type) => runsHandler(consumer, handler, type))
+}
+
+/** Pass `handler` if `name` was taken from it, so that a similar handler can be suggested. */
+function notFoundError(candidates: readonly WiredConsumer[], name: string, handler: string | undefined): OutboxError {
+  const names = candidates.map((consumer) => consumer.name)
+  const handlerHint = handler === undefined ? '' : didYouMean(handler, candidates.flatMap(handlersOf))
+  const hint = handlerHint || didYouMean(name, names)
+
+  const rule = `must be one of the system's consumers: ${names.join(', ') || 'none'}`
+  return new OutboxError('INVALID_SETTING', `consumer ${rule}.${hint}`, { details: { path: 'consumer' } })
+}
+
+/** Suggests `--into` only if the matches share just the name in their code, and not their listed name. */
+function ambiguousError(name: string, listed: readonly ConsumerResources[], matches: readonly WiredConsumer[]): Error {
+  const names = matches.map((consumer) => consumer.name)
+  const choice = listed.length > 0 ? '' : ` in their code. Choose with --into: ${names.join(', ')}`
+  return invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
+}
