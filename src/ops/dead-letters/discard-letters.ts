@@ -7,7 +7,7 @@ import { emptyLedgerEntry, type LedgerEntry, readLedgerEntry } from '../../ledge
 import type { HistoryEntry } from '../../table/history.ts'
 import { scanLedger } from '../store/open-lists.ts'
 import type { DlqCopy } from '../stored-messages/classify-copy.ts'
-import { rememberBody } from '../stored-messages/each-copy.ts'
+import { rememberBody } from '../stored-messages/match-copy.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'
 import type { LetterTarget, Resolution, ResolveLetters } from '../stored-messages/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'

@@ -9,7 +9,7 @@ import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { forgetKey, forgetRow } from '../store/dynamo-row-changes.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
 import type { RowRetention } from '../store/row-retention.ts'
-import { rememberBody } from '../stored-messages/each-copy.ts'
+import { rememberBody } from '../stored-messages/match-copy.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 

@@ -1,22 +1,42 @@
 import type { Message } from '@aws-sdk/client-sqs'
-import { omitUndefined } from '../../base/members.ts'
-import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/operations/leftovers.ts'
-import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
-import { MAX_BODY_BYTES } from '../../table/row.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { type DeadLetterQueue, deadLetterQueues, deleteFromDlq, queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
-import { classifyCopy, type DlqCopy } from './classify-copy.ts'
+import type { DlqCopy } from './classify-copy.ts'
+import {
+  addNewDeadLetters,
+  allHiddenCopies,
+  type CopyInventory,
+  createInventory,
+  expectedCopy,
+  hasReceivedAll,
+  hiddenCopiesOf,
+  recordReceived,
+} from './copy-inventory.ts'
+import { createMatcher } from './match-copy.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
-import { copyId, type DeadLetter, readStoredLetters } from './stored-letters.ts'
-import { VISIBLE_PER_GROUP, walkDeadLetters } from './walk-queue.ts'
+import { type DeadLetter, readStoredLetters } from './stored-letters.ts'
+import { walkDeadLetters } from './walk-queue.ts'
+
+/*
+ * Shows a command the messages in the dead-letter queues (DLQs), and reports those that SQS did not return.
+ *
+ * A *copy* is a dead letter's message in the DLQ. A *leftover* is a copy whose dead letter is already resolved. If a
+ * command resolves a dead letter but cannot receive its copy, it records that leftover in the ledger. For each DLQ:
+ *
+ *   1. List the copies that it should contain: those of the dead letters, and the recorded leftovers.
+ *   2. Receive its messages in batches. Match each to its dead letter, and pass the batch to the command's `visit`.
+ *   3. Report what remains, including the expected copies that SQS did not return.
+ */
 
 /** Deletes messages from the DLQ, and returns those that were deleted successfully. */
 export type RemoveCopies = (copies: readonly DlqCopy[]) => Promise<readonly DlqCopy[]>
 
+/** Called for each batch of copies. Those that it does not remove stay in the DLQ. */
 type Visit = (copies: readonly DlqCopy[], remove: RemoveCopies) => Promise<void>
 
 type Options = {
@@ -29,8 +49,8 @@ type Options = {
    */
   readonly named?: readonly LedgerEntry[]
   /**
-   * Looks only at the message groups of the given dead letters, and stops reading the DLQ as soon as it has received
-   * their messages.
+   * Set if the caller wants only the copies of the given dead letters. Other DLQs and other groups are then skipped,
+   * and reading stops once the expected copies of their groups are received. The total of `hidden` is 0.
    */
   readonly isExact?: boolean
 }
@@ -38,26 +58,22 @@ type Options = {
 /** The messages that remain in one DLQ after it was read. */
 type DlqRemainder = {
   readonly queueUrl: string
-  /**
-   * How many messages SQS counts in the DLQ but did not return. Excludes those that the ledger knows about, which are
-   * listed in `unseen`.
-   */
-  readonly hidden: number
-  /** The DLQ copies that should exist according to the ledger, but that SQS did not return. */
+  /** The copies that should exist according to the ledger, but that SQS did not return. */
   readonly unseen: readonly ExpectedCopy[]
-  /** The number of stale messages in the DLQ: their dead letters had already been resolved before this read. */
+  /** How many further messages SQS counts in the DLQ but did not return. */
+  readonly hidden: number
+  /** How many leftovers stay in the DLQ, whether SQS returned them or not. */
   readonly leftover: number
   /**
-   * Call this with the dead letters that the command has redriven or discarded. Some of their DLQ messages could not be
-   * deleted, because SQS never returned them. This records those messages in the ledger, so that later commands know
-   * that they are stale, and returns their number.
+   * Call this with the dead letters that the command has redriven or discarded. It records their `unseen` copies as
+   * leftovers, and returns their number. It also clears the records of the leftovers that were deleted.
    */
   readonly leave: (resolved: readonly DeadLetter[]) => Promise<number>
 }
 
 type DlqRemainders = Pick<DlqRemainder, 'hidden' | 'leftover'> & { readonly queues: readonly DlqRemainder[] }
 
-/** Reads all DLQs, and matches their messages to the dead letters from the ledgers (`letters`). */
+/** Reads the DLQs one after another, and matches their messages to the dead letters from the ledgers (`letters`). */
 export async function eachCopy(
   system: CheckedSystem,
   letters: readonly DeadLetter[],
@@ -66,23 +82,17 @@ export async function eachCopy(
 ): Promise<DlqRemainders> {
   const queues: DlqRemainder[] = []
   for (const queue of deadLetterQueues(system)) {
-    const consumers = system.consumers.filter(
-      ({ deadLetterQueueUrl }) => deadLetterQueueUrl === queue.deadLetterQueueUrl,
-    )
-    const own = letters.filter(({ item }) => item.queueUrl === queue.deadLetterQueueUrl)
-    if (options.signal?.aborted || (options.isExact && own.length === 0)) continue
-    queues.push(await readQueue({ ...system, consumers, ledgerTables: [] }, queue, own, options, visit))
+    const consumers = system.consumers.filter((one) => one.deadLetterQueueUrl === queue.deadLetterQueueUrl)
+    const ownLetters = letters.filter(({ item }) => item.queueUrl === queue.deadLetterQueueUrl)
+    if (options.signal?.aborted || (options.isExact && ownLetters.length === 0)) continue
+    queues.push(await readQueue({ ...system, consumers, ledgerTables: [] }, queue, ownLetters, options, visit))
   }
 
-  const sum = (field: 'hidden' | 'leftover'): number => queues.reduce((total, rest) => total + rest[field], 0)
+  const sum = (field: 'hidden' | 'leftover'): number => queues.reduce((total, queue) => total + queue[field], 0)
   return { queues, hidden: options.isExact ? 0 : sum('hidden'), leftover: sum('leftover') }
 }
 
-/**
- * The tolerated difference between a dead letter's time in the ledger and the `SentTimestamp` of its DLQ copy, in ms.
- */
-const SKEW_MS = 60_000
-
+/** Reads one DLQ. `system` and `letters` contain only the consumers and dead letters that belong to it. */
 async function readQueue(
   system: CheckedSystem,
   queue: DeadLetterQueue,
@@ -90,194 +100,79 @@ async function readQueue(
   options: Options,
   visit: Visit,
 ): Promise<DlqRemainder> {
+  const { isExact = false } = options
   const { deadLetterQueueUrl: queueUrl } = queue
   const ledger = ledgers(system)[0] as LedgerTable
-  const noted = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
-  const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
-  const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
-  let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
 
-  /**
-   * The oldest message that was received and not deleted, for each SQS message group. The queue is FIFO, so any
-   * messages of the group that SQS did not return must be newer.
-   */
-  const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
-  const staying = new Map<string, number>()
-  const notedIds = new Set(noted.map((copy) => copy.copyId))
+  const leftovers = (await ifAllowed(readLeftovers(ledger, queueName(queueUrl)), 'leftovers', new Set())) ?? []
+  const inventory = createInventory(queueUrl, letters, leftovers, { expectsRedriven: isExact })
+  const match = createMatcher(system, inventory, options)
+  const groupHashes = new Set(letters.map(({ groupHash }) => groupHash))
+  const stopEarly = new AbortController()
+  const signal = AbortSignal.any([stopEarly.signal, options.signal ?? stopEarly.signal])
 
-  /**
-   * Whether an earlier redrive has presumably deleted this dead letter's DLQ message, so that there is no need to
-   * search the DLQ for it. A redrive deletes the message unless SQS does not return it.
-   */
-  const isDeleted = (id: string, group: string): boolean =>
-    dead.get(id)?.item.redriven === true &&
-    !options.isExact &&
-    !notedIds.has(id) &&
-    (staying.get(group) ?? 0) < VISIBLE_PER_GROUP
-  const hiddenIn = (group: string): readonly ExpectedCopy[] => {
-    const { groupHash = '', since = 0 } = fronts.get(group) ?? {}
-    return (byGroup.get(groupHash) ?? []).filter(
-      (copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS && !isDeleted(copy.copyId, group),
-    )
+  const visitBatch = async (messages: readonly Message[]): Promise<readonly Message[]> => {
+    const relevant = isExact ? messages.filter((message) => mayBelongTo(message, letters, groupHashes)) : messages
+    const copies = await Promise.all(relevant.map(match))
+    const deleted = await visitAndDelete(queue, copies, visit)
+
+    for (const copy of copies) recordReceived(inventory, copy, deleted.includes(copy.message) ? 'deleted' : 'kept')
+    if (isExact && inventory.deadLetters.size > 0 && hasReceivedAll(inventory, groupHashes)) stopEarly.abort()
+    return deleted
   }
 
-  const match = createMatcher(system, dead, noted, options)
-  const wanted = new Set(letters.map(({ groupHash }) => groupHash))
-  const matters = (message: Message): boolean => {
-    const { id = '', event } = options.isExact ? readDeadLetter(message) : {}
-    if (event === undefined || letters.some((letter) => letter.id === id)) return true
-    return wanted.has(groupInSortKey(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
-  }
-
-  const visited = new Set<string>()
-  const deleted = new Set<string>()
-  const allSeen = new AbortController()
-  let leftover = 0
-
-  const visitPage = async (messages: readonly Message[]): Promise<readonly Message[]> => {
-    const copies = await Promise.all(messages.filter(matters).map(match))
-    const gone: Message[] = []
-    await visit(copies, async (chosen) => {
-      const toDelete = chosen.map(({ message }) => message)
-      gone.push(...(await deleteFromDlq(queue, toDelete)))
-      return chosen.filter(({ message }) => gone.includes(message))
-    })
-
-    for (const { message, letter, kind, copyId: id } of copies) {
-      const group = groupOf(message) ?? ''
-      const stays = !gone.includes(message)
-      unseen.delete(id)
-      visited.add(id)
-      if (stays) staying.set(group, (staying.get(group) ?? 0) + 1)
-      else deleted.add(id)
-      if (stays && kind === 'resolved') leftover += 1
-      if (stays && !fronts.has(group))
-        fronts.set(group, { groupHash: letter.groupHash, since: Number(message.Attributes?.SentTimestamp) })
-    }
-
-    if (options.isExact && dead.size > 0 && ![...unseen.values()].some(({ groupHash }) => wanted.has(groupHash)))
-      allSeen.abort()
-    return gone
-  }
-
-  const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
-  const expected = (group: string): number => hiddenIn(group).length
-
-  /**
-   * Reloads the dead letters from the ledger, to learn about those that were added while the DLQ was being read. That
-   * is cheaper than searching the DLQ for their messages.
-   */
-  const refresh = async (): Promise<void> => {
-    for (const letter of (await readStoredLetters(system, { signal, unchecked: new Set() })).letters) {
-      const id = copyId(letter)
-      if (letter.item.state !== 'dead' || letter.item.queueUrl !== queueUrl || dead.has(id) || visited.has(id)) continue
-      dead.set(id, letter)
-      unseen.set(id, expectedCopy(letter))
-    }
-    byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
-  }
-
-  const { hidden } = await walkDeadLetters(queue, visitPage, {
+  const { hidden } = await walkDeadLetters(queue, visitBatch, {
     signal,
-    expected,
-    refresh,
-    onlyExpected: options.isExact,
+    expected: (group) => hiddenCopiesOf(inventory, group).length,
+    onlyExpected: isExact,
+    // Events can become dead letters during the read. Listing them again is cheaper than searching the DLQ for them.
+    refresh: async () => {
+      const current = await readStoredLetters(system, { signal, unchecked: new Set() })
+      addNewDeadLetters(inventory, current.letters)
+    },
   })
+  return remainderOf(ledger, inventory, hidden)
+}
 
-  const behind = new Map(hidden === 0 ? [] : [...fronts.keys()].flatMap(hiddenIn).map((copy) => [copy.copyId, copy]))
+/** Whether a message has the id or the group of one of `letters`. Also true if its event cannot be read. */
+function mayBelongTo(message: Message, letters: readonly DeadLetter[], groupHashes: ReadonlySet<string>): boolean {
+  const { id, event } = readDeadLetter(message)
+  if (event === undefined || letters.some((letter) => letter.id === id)) return true
+  return groupHashes.has(groupInSortKey(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
+}
+
+/** Passes the copies to `visit`, and returns the messages that it has deleted. */
+async function visitAndDelete(
+  queue: DeadLetterQueue,
+  copies: readonly DlqCopy[],
+  visit: Visit,
+): Promise<readonly Message[]> {
+  const deleted: Message[] = []
+  await visit(copies, async (chosen) => {
+    const messages = chosen.map(({ message }) => message)
+    deleted.push(...(await deleteFromDlq(queue, messages)))
+    return chosen.filter(({ message }) => deleted.includes(message))
+  })
+  return deleted
+}
+
+/** `notReturned` estimates how many messages SQS did not return. The inventory can name some or all of them. */
+function remainderOf(ledger: LedgerTable, inventory: CopyInventory, notReturned: number): DlqRemainder {
+  const { queueUrl } = inventory
+  const unseen = notReturned === 0 ? [] : allHiddenCopies(inventory)
+  const unseenIds = new Set(unseen.map(({ copyId }) => copyId))
+  const unseenLeftovers = unseen.filter(({ copyId }) => !inventory.deadLetters.has(copyId))
+
   return {
     queueUrl,
-    hidden: Math.max(0, hidden - behind.size),
-    unseen: [...behind.values()],
-    leftover: leftover + [...behind.keys()].filter((id) => !dead.has(id)).length,
+    hidden: Math.max(0, notReturned - unseen.length),
+    unseen,
+    leftover: inventory.keptLeftovers + unseenLeftovers.length,
     leave: async (resolved) => {
-      const left = resolved.map(expectedCopy).filter((copy) => behind.has(copy.copyId))
-      await noteLeftovers(
-        ledger,
-        queueName(queueUrl),
-        left,
-        noted.filter((copy) => deleted.has(copy.copyId)),
-      )
-      return left.length
+      const newLeftovers = resolved.map(expectedCopy).filter(({ copyId }) => unseenIds.has(copyId))
+      const deletedLeftovers = [...inventory.leftovers.values()].filter(({ copyId }) => inventory.deleted.has(copyId))
+      await noteLeftovers(ledger, queueName(queueUrl), newLeftovers, deletedLeftovers)
+      return newLeftovers.length
     },
-  }
-}
-
-function expectedCopy(letter: DeadLetter): ExpectedCopy {
-  const { id, groupHash, item, bodyHash } = letter
-  return {
-    copyId: copyId(letter),
-    id,
-    groupHash,
-    since: item.since,
-    ...omitUndefined({ bodyHash: bodyHash || undefined }),
-  }
-}
-
-/**
- * Remembers the hash of a dead letter's body, if the body is close to the SQS size limit. The DLQ message of such a
- * dead letter can be recognized only by that hash. Call this before the body is deleted from the ledger.
- */
-export function rememberBody(letter: DeadLetter, ledgerEntry: LedgerEntry | undefined): void {
-  try {
-    letter.bodyHash ??= largeHash(ledgerEntry?.letter()?.body)
-  } catch {
-    // The message that the ledger stores is corrupt, so it cannot be hashed. An empty hash matches no DLQ message.
-    letter.bodyHash = ''
-  }
-}
-
-/**
- * Hashes a message body that is close to the SQS size limit, and returns '' for smaller bodies. A DLQ message that
- * large has no room for the attribute with the event id, so the hash is used to find its dead letter in the ledger.
- */
-function largeHash(body = ''): string {
-  return Buffer.byteLength(body) > MAX_BODY_BYTES ? sha256(body) : ''
-}
-
-/**
- * Returns a function that finds the dead letter that a DLQ message belongs to. It first looks among the dead letters
- * that were already listed (`dead`), and queries the ledger only if that fails.
- */
-function createMatcher(
-  system: CheckedSystem,
-  dead: ReadonlyMap<string, DeadLetter>,
-  noted: readonly ExpectedCopy[],
-  { named = [], unchecked }: Options,
-): (message: Message) => Promise<DlqCopy & Pick<ExpectedCopy, 'copyId'>> {
-  const namedIds = new Map(named.flatMap(({ row }) => (row === undefined ? [] : [[copyId(row), row.id] as const])))
-  const matched = new Set<DeadLetter>()
-
-  const byBody = async (hash: string, sent: number): Promise<string | undefined> => {
-    for (const [id, letter] of dead) {
-      if (Math.abs(letter.item.since - sent) > SKEW_MS) continue
-      if (letter.bodyHash === undefined) rememberBody(letter, await readLedgerEntry(letter.ledger, letter))
-      if (letter.bodyHash !== hash || matched.has(letter)) continue
-      matched.add(letter)
-      return id
-    }
-    return noted.find(({ bodyHash, since }) => bodyHash === hash && Math.abs(since - sent) <= SKEW_MS)?.copyId
-  }
-
-  return async (message) => {
-    const { MessageDeduplicationId: deduplicationId = '' } = message.Attributes ?? {}
-    const facts = { ...readDeadLetter(message), ...omitUndefined({ id: namedIds.get(deduplicationId) }) }
-    const {
-      handlers: [name],
-      round = 0,
-      since = 0,
-    } = facts
-
-    const hash = name === undefined && !dead.has(deduplicationId) ? largeHash(message.Body) : ''
-    const stated = name === undefined ? deduplicationId : copyId({ id: facts.id, name, round: round - 1 })
-    const foundByBody = hash ? await byBody(hash, since) : undefined
-    const id = foundByBody || stated
-    const letter = dead.get(id)
-    if (letter !== undefined)
-      return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries: [], copyId: id }
-
-    const note = hash === '' ? undefined : noted.find((copy) => copy.copyId === id)
-    const copy = await classifyCopy(system, message, { ...facts, id: note?.id ?? facts.id }, unchecked)
-    return { ...copy, kind: note === undefined ? copy.kind : 'resolved', copyId: id }
   }
 }
