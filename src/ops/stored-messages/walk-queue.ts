@@ -1,60 +1,76 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isFifo } from '../../base/queue-urls.ts'
 import { countMessages, type DeadLetterQueue, receiveFromDlq, releaseInDlq } from '../store/sqs-queues.ts'
+import { type InFlightMessages, trackInFlightMessages } from './in-flight-messages.ts'
 import { groupOf } from './read-copy.ts'
+
+/*
+ * How do you read all of a dead-letter queue (DLQ) without deleting its messages? A FIFO queue returns no more messages
+ * of a group while some are in flight. If a batch has only the first three of a group's five messages, the other two
+ * are missed. To *search* the group, we make those three visible and receive again, and SQS returns all five.
+ *
+ *   1. Receive until SQS returns nothing new.
+ *   2. Search the groups in which the caller expects more messages.
+ *   3. If SQS counts more messages than were received or are expected, search the other groups too.
+ *   4. Estimate how many messages stayed `hidden`.
+ *
+ * A search cannot get past a group's tenth message. A group with ten messages in flight is *full*, and is not searched.
+ * The requests of a search that finds nothing are *wasted*. They have a budget, so that in a large queue they cost
+ * less than step 1.
+ */
+
+/** SQS returns at most ten messages of a group at a time. */
+export const VISIBLE_PER_GROUP = 10
+/** The budget of wasted requests, per batch of step 1. That batch itself cost 2 requests: a receive and a release. */
+const EMPTY_REQUESTS_PER_PAGE = 1.6
+/** The smallest budget of wasted requests, so that a small queue is searched completely. */
+const MIN_EMPTY_REQUESTS = 16
+/** Searching ends if released messages fail to come back this often in a row. Another process probably takes them. */
+const MAX_EMPTY_GROUPS = 3
 
 /** Called with each batch of newly received messages. Returns those that it has deleted from the queue. */
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
-/** SQS returns at most ten messages of a group at a time. */
-export const VISIBLE_PER_GROUP = 10
-/**
- * To find more messages of a FIFO group, the search makes the group's messages visible and receives them again. It
- * gives up after this many empty receives in a row, because another process is probably taking the messages.
- */
-const MAX_EMPTY_GROUPS = 3
-/**
- * Limits the cost of the second pass over a DLQ, which searches for messages that the first pass missed. It may make
- * this many unsuccessful requests per batch of the first pass. That is fewer than the 2 requests (receive and release)
- * that each batch cost in the first pass.
- */
-const EMPTY_REQUESTS_PER_PAGE = 1.6
-/**
- * The second pass over a DLQ searches for messages that the first pass missed. It may always make at least this many
- * unsuccessful requests, so that a small queue is searched completely.
- */
-const MIN_EMPTY_REQUESTS = 16
-
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
-  /**
-   * Returns how many messages of a group the caller expects in the DLQ, but has not received yet. The search for missed
-   * messages starts with the groups that have any.
-   */
+  /** Returns how many messages of a group the caller expects in the DLQ, but has not received yet. */
   readonly expected?: (group: string) => number
-  /**
-   * Called once before a long search for missed messages. It lets the caller update `expected` with dead letters that
-   * were added while the DLQ was being read.
-   */
+  /** Called once before a long step 3, so that the caller can add the latest dead letters to `expected`. */
   readonly refresh?: () => Promise<void>
-  /**
-   * Limits the search for missed messages to those that `expected` reports, even if SQS counts more messages in the
-   * DLQ.
-   */
+  /** Skips step 3. */
   readonly onlyExpected?: boolean | undefined
+}
+
+/** The state of one call of `walkDeadLetters`. */
+type Walk = {
+  readonly queue: DeadLetterQueue
+  readonly visit: Visit
+  readonly signal: AbortSignal | undefined
+  readonly inFlight: InFlightMessages
+  /** How many different messages were received, including those that `visit` has deleted. */
+  received: number
+  /** How many receives and releases were sent. */
+  requests: number
+  wastedRequests: number
+  /** How often in a row released messages did not come back. */
+  emptyInARow: number
+}
+
+/** What is known after step 1. */
+type SearchPlan = {
+  /** The groups that have messages in flight. Empty for a standard queue, which needs no search. */
+  readonly groups: readonly string[]
+  /** The groups whose message was the last of a batch of ten. They probably have more. */
+  readonly cutOff: ReadonlySet<string>
+  readonly expected: (group: string) => number
+  /** How many messages there are to receive in all, according to SQS. Undefined if its count is unusable. */
+  readonly total: number | undefined
+  readonly maxWastedRequests: number
 }
 
 /**
  * Reads an entire DLQ, in order within each group. Messages that `visit` does not delete are made visible again at the
- * end.
- *
- * A FIFO queue returns no more messages of a group while some are in flight, so the first pass may see only part of
- * each group. If messages are missing, a second pass makes groups visible and receives them again, which reveals up to
- * ten messages per group. `hidden` counts the messages beyond those ten, and any that another process is reading.
- *
- * SQS's message count shows whether messages were missed, but it can be a minute old. So it is ignored if it is lower
- * than the number of messages that this call has in flight. Messages that the caller expects are searched for
- * regardless of the count. For a large queue, an unsuccessful second pass costs no more than the first.
+ * end. `hidden` estimates the messages behind a group's first ten, and any that another process is reading.
  *
  * An abort takes effect after the current batch. Errors from `visit` and the AWS SDK are thrown unchanged.
  */
@@ -63,165 +79,174 @@ export async function walkDeadLetters(
   visit: Visit,
   { signal, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
-  const inHand = trackInFlightMessages()
-  let seen = 0
-  let requests = 0
-  const readPage = async (): Promise<{ readonly page: readonly Message[]; readonly fresh: number }> => {
-    const page = await receiveFromDlq(queue)
-    const fresh = inHand.take(page)
-    requests += 1
-    seen += fresh.length
-    if (fresh.length > 0) inHand.drop(await visit(fresh))
-    return { page, fresh: fresh.length }
-  }
-
-  const isFull = (group: string): boolean => inHand.handles(group).length >= VISIBLE_PER_GROUP
-  let silent = 0
-  const canGoOn = (): boolean => silent < MAX_EMPTY_GROUPS && !signal?.aborted
-
-  /**
-   * Makes the received messages of these groups visible and receives them again, so that SQS can return further
-   * messages with them. Together they must fit into one batch of ten. Returns whether any new messages appeared.
-   */
-  const readAgain = async (groups: readonly string[]): Promise<boolean> => {
-    const handles = groups.flatMap(inHand.handles)
-    const before = seen
-    await releaseInDlq(queue, handles)
-    requests += 1
-
-    let known = 0
-    do {
-      const { page, fresh } = await readPage()
-      silent = page.length === 0 && handles.length > 0 ? silent + 1 : 0
-      if (page.length === 0) break
-      known += page.length - fresh
-    } while (known < handles.length && groups.length > 1 && !signal?.aborted)
-
-    return seen > before
-  }
-
-  let inVain = 0
-  const search = async (groups: readonly string[]): Promise<void> => {
-    const before = requests
-    if (groups.some(isFull) || !canGoOn()) return
-    if (!(await readAgain(groups))) inVain += requests - before
-    else for (const group of groups) while (!isFull(group) && canGoOn() && (await readAgain([group])));
-  }
+  const inFlight = trackInFlightMessages()
+  const walk: Walk = { queue, visit, signal, inFlight, received: 0, requests: 0, wastedRequests: 0, emptyInARow: 0 }
 
   try {
-    const before = await countMessages(queue)
-    /**
-     * The groups that probably have more messages than SQS returned, because their message was the last in a full batch
-     * of ten. The search for missed messages starts with these groups.
-     */
-    const cut = new Set<string>()
-    // During a long read, visibility timeouts expire and SQS returns the same messages again. `known` counts
-    // consecutive repeats. Once there are more repeats than undeleted messages, the queue has been read all the way
-    // around.
-    for (let known = 0; known <= inHand.size() && !signal?.aborted; ) {
-      const { page, fresh } = await readPage()
-      if (page.length === 0) break
-      for (const last of page.slice(VISIBLE_PER_GROUP - 1)) cut.add(groupOf(last) ?? '')
-      known = fresh > 0 ? 0 : known + page.length
-    }
+    const countAtStart = await countMessages(queue)
+    const { cutOff } = await receiveUntilNothingNew(walk)
     if (signal?.aborted) return { hidden: 0 }
 
-    const allowed = Math.max(MIN_EMPTY_REQUESTS, requests * EMPTY_REQUESTS_PER_PAGE)
-    const groups = isFifo(queue.queueUrl) ? inHand.groups() : []
-    const count = (await countMessages(queue)) ?? -1
-    const total = count < inHand.size() ? Number.POSITIVE_INFINITY : seen - inHand.size() + count
-    const explained = (some = groups): number => some.reduce((sum, group) => sum + expected(group), 0)
-    const searchExpected = async (some: readonly string[]): Promise<void> => {
-      for (const group of some) if (expected(group) > 0 && (seen < total || inVain < allowed)) await search([group])
+    const plan: SearchPlan = {
+      groups: isFifo(queue.queueUrl) ? inFlight.groups() : [],
+      cutOff,
+      expected,
+      total: await readTotal(walk),
+      maxWastedRequests: Math.max(MIN_EMPTY_REQUESTS, walk.requests * EMPTY_REQUESTS_PER_PAGE),
     }
-    const isMissing = (): boolean => !onlyExpected && seen + explained() < total
+    await searchExpected(walk, plan, plan.groups)
+    if (!onlyExpected) await searchUnexpected(walk, plan, refresh)
 
-    await searchExpected(groups)
-    if (groups.length > MIN_EMPTY_REQUESTS && isMissing()) {
-      const calm = groups.filter((group) => expected(group) === 0)
-      await refresh?.()
-      await searchExpected(calm)
-    }
-
-    const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
-    for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
-      // A group whose message was the last in a full batch of ten probably has more messages. Search such groups even
-      // if the budget for unsuccessful requests is spent. That costs little, because there is at most one per batch.
-      const isLikely = some.some((group) => cut.has(group))
-      if ((inVain >= allowed && !isLikely) || !isMissing()) break
-      await search(some)
-    }
-
-    const full = groups.filter(isFull)
-    if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
-    // Estimate how many messages SQS did not return. Its current count may still include messages that were just
-    // deleted, so cap the total at the count from before the read. Do not cap it if a group returned the maximum of ten
-    // messages, because more may really be hidden behind those.
-    const counted = full.length > 0 ? total : Math.min(total, before ?? total)
-    return { hidden: Math.max(explained(full), counted - seen) }
+    return { hidden: estimateHidden(walk, plan, countAtStart) }
   } finally {
-    await releaseInDlq(queue, inHand.groups().flatMap(inHand.handles))
+    await releaseInDlq(queue, inFlight.groups().flatMap(inFlight.handlesOf))
   }
 }
 
 /**
- * Splits message groups into chunks that can be received again with one request. Each chunk has at most nine known
- * messages. A receive returns up to ten, which leaves room for one that was missed.
+ * Step 1. During a long read, visibility timeouts expire and SQS returns the same messages again. So this also ends
+ * once there are more repeats in a row than messages in flight.
  */
-function inChunks(groups: readonly string[], sizeOf: (group: string) => number): readonly (readonly string[])[] {
-  const chunks: string[][] = []
-  let size = VISIBLE_PER_GROUP
+async function receiveUntilNothingNew(walk: Walk): Promise<Pick<SearchPlan, 'cutOff'>> {
+  const cutOff = new Set<string>()
+  let repeatsInARow = 0
+
+  while (repeatsInARow <= walk.inFlight.size() && !walk.signal?.aborted) {
+    const { batch, repeats } = await receiveBatch(walk)
+    if (batch.length === 0) break
+
+    const tenth = batch[VISIBLE_PER_GROUP - 1]
+    if (tenth !== undefined) cutOff.add(groupOf(tenth) ?? '')
+    repeatsInARow = repeats === batch.length ? repeatsInARow + repeats : 0
+  }
+  return { cutOff }
+}
+
+/** SQS's count can be a minute old. It is unusable if it cannot be read, or is below the number in flight. */
+async function readTotal({ queue, received, inFlight }: Walk): Promise<number | undefined> {
+  const count = await countMessages(queue)
+  if (count === undefined || count < inFlight.size()) return undefined
+  const deleted = received - inFlight.size()
+  return deleted + count
+}
+
+/** Step 2. The budget applies only once SQS's count says that all messages were received. */
+async function searchExpected(walk: Walk, plan: SearchPlan, groups: readonly string[]): Promise<void> {
   for (const group of groups) {
-    size += sizeOf(group)
-    if (size >= VISIBLE_PER_GROUP) {
-      chunks.push([])
-      size = sizeOf(group)
+    const isWorthSearching = mayHaveMoreThan(plan, walk.received) || hasBudget(walk, plan)
+    if (plan.expected(group) > 0 && isWorthSearching) await search(walk, [group])
+  }
+}
+
+/** Step 3. It searches several small groups with one request, and begins with the groups that were cut off. */
+async function searchUnexpected(walk: Walk, plan: SearchPlan, refresh: WalkOptions['refresh']): Promise<void> {
+  const { groups, cutOff, expected } = plan
+  const mayHaveUnexpected = (): boolean => mayHaveMoreThan(plan, walk.received + countExpected(plan, groups))
+
+  // With this many groups, it is cheaper to ask the caller where the new messages are.
+  if (groups.length > MIN_EMPTY_REQUESTS && mayHaveUnexpected()) {
+    const notExpectedSoFar = groups.filter((group) => expected(group) === 0)
+    await refresh?.()
+    await searchExpected(walk, plan, notExpectedSoFar)
+  }
+
+  const notFull = groups.filter((group) => !isFull(walk, group))
+  const cutOffFirst = notFull.toSorted((a, b) => Number(cutOff.has(b)) - Number(cutOff.has(a)))
+  for (const chunk of inChunks(walk, cutOffFirst)) {
+    // Groups that were cut off need no budget, because there is at most one per batch.
+    const isWorthSearching = chunk.some((group) => cutOff.has(group)) || hasBudget(walk, plan)
+    if (!isWorthSearching || !mayHaveUnexpected()) break
+    await search(walk, chunk)
+  }
+}
+
+/** Step 4. `countAtStart` is SQS's count from before step 1, if it could be read. */
+function estimateHidden(walk: Walk, plan: SearchPlan, countAtStart: number | undefined): number {
+  const { groups, total } = plan
+  const full = groups.filter((group) => isFull(walk, group))
+
+  if (full.length === 0) {
+    if (total === undefined) return 0
+    // `total` is too high if SQS still counted messages that `visit` had just deleted.
+    return Math.max(0, Math.min(total, countAtStart ?? total) - walk.received)
+  }
+
+  // Without a count, assume that each full group hides one message more than the caller expects.
+  if (total === undefined) return countExpected(plan, groups) + full.length
+  return Math.max(countExpected(plan, full), total - walk.received)
+}
+
+/** Searches these groups together. If that finds a new message, searches each of them until it has no more. */
+async function search(walk: Walk, groups: readonly string[]): Promise<void> {
+  if (!canSearch(walk, groups)) return
+
+  const requestsBefore = walk.requests
+  if ((await releaseAndReceive(walk, groups)) === 'nothing-new') {
+    walk.wastedRequests += walk.requests - requestsBefore
+    return
+  }
+
+  for (const group of groups) {
+    while (canSearch(walk, [group])) {
+      if ((await releaseAndReceive(walk, [group])) === 'nothing-new') break
     }
-    chunks.at(-1)?.push(group)
-  }
-  return chunks
-}
-
-type InFlightMessages = {
-  /** Records a batch of received messages, and returns those not seen before. */
-  readonly take: (page: readonly Message[]) => readonly Message[]
-  readonly drop: (messages: readonly Message[]) => void
-  readonly handles: (group: string) => readonly string[]
-  /** Returns the groups that have in-flight messages, largest first. */
-  readonly groups: () => readonly string[]
-  readonly size: () => number
-}
-
-/**
- * Tracks the messages that were received and not deleted. Stores only receipt handles, because a message can be up to 1
- * MiB.
- */
-function trackInFlightMessages(): InFlightMessages {
-  const groups = new Map<string, Map<string | undefined, string>>()
-  let size = 0
-  const groupFor = (message: Message): Map<string | undefined, string> => {
-    const name = groupOf(message) ?? ''
-    const group = groups.get(name) ?? new Map()
-    groups.set(name, group)
-    return group
-  }
-
-  return {
-    take: (page) => {
-      const fresh = page.filter((message) => !groupFor(message).has(message.MessageId))
-      for (const message of page) groupFor(message).set(message.MessageId, message.ReceiptHandle ?? '')
-      size += fresh.length
-      return fresh
-    },
-    drop: (messages) => {
-      for (const message of messages) if (groupFor(message).delete(message.MessageId)) size -= 1
-    },
-    handles: (group) => [...(groups.get(group)?.values() ?? [])],
-    groups: () =>
-      [...groups]
-        .filter(([, group]) => group.size > 0)
-        .sort(([, a], [, b]) => b.size - a.size)
-        .map(([name]) => name),
-    size: () => size,
   }
 }
+
+/** One group comes back in one batch. Several may not, so for those it receives until their messages are back. */
+async function releaseAndReceive(walk: Walk, groups: readonly string[]): Promise<'found-new' | 'nothing-new'> {
+  const receivedBefore = walk.received
+  const released = groups.flatMap(walk.inFlight.handlesOf)
+  await releaseInDlq(walk.queue, released)
+  walk.requests += 1
+
+  let cameBack = 0
+  do {
+    const { batch, repeats } = await receiveBatch(walk)
+    walk.emptyInARow = batch.length === 0 && released.length > 0 ? walk.emptyInARow + 1 : 0
+    if (batch.length === 0) break
+    cameBack += repeats
+  } while (groups.length > 1 && cameBack < released.length && !walk.signal?.aborted)
+
+  return walk.received > receivedBefore ? 'found-new' : 'nothing-new'
+}
+
+/** Receives one batch, and visits its new messages. `repeats` counts the others, which were already in flight. */
+async function receiveBatch(walk: Walk): Promise<{ readonly batch: readonly Message[]; readonly repeats: number }> {
+  const { queue, inFlight, visit } = walk
+  const batch = await receiveFromDlq(queue)
+  const fresh = inFlight.add(batch)
+  walk.requests += 1
+  walk.received += fresh.length
+
+  if (fresh.length > 0) inFlight.remove(await visit(fresh))
+  return { batch, repeats: batch.length - fresh.length }
+}
+
+/** Splits groups into chunks with at most nine messages in flight, which leaves room in a batch for a missed one. */
+function inChunks({ inFlight }: Walk, groups: readonly string[]): readonly (readonly string[])[] {
+  const chunks: { readonly groups: string[]; size: number }[] = []
+  for (const group of groups) {
+    const size = inFlight.handlesOf(group).length
+    const last = chunks.at(-1)
+    if (last !== undefined && last.size + size < VISIBLE_PER_GROUP) {
+      last.groups.push(group)
+      last.size += size
+    } else chunks.push({ groups: [group], size })
+  }
+  return chunks.map((chunk) => chunk.groups)
+}
+
+function canSearch(walk: Walk, groups: readonly string[]): boolean {
+  if (walk.signal?.aborted || walk.emptyInARow >= MAX_EMPTY_GROUPS) return false
+  return !groups.some((group) => isFull(walk, group))
+}
+
+const isFull = ({ inFlight }: Walk, group: string): boolean => inFlight.handlesOf(group).length >= VISIBLE_PER_GROUP
+
+const hasBudget = (walk: Walk, plan: SearchPlan): boolean => walk.wastedRequests < plan.maxWastedRequests
+
+const mayHaveMoreThan = ({ total }: SearchPlan, count: number): boolean => total === undefined || total > count
+
+const countExpected = ({ expected }: SearchPlan, groups: readonly string[]): number =>
+  groups.reduce((sum, group) => sum + expected(group), 0)
