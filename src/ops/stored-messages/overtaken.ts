@@ -1,5 +1,6 @@
 import { isFifo } from '../../base/queue-urls.ts'
 import { formatSequence } from '../../event/event.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import type { LedgerEvent } from '../../ledger/store/ledger-entries.ts'
@@ -10,12 +11,29 @@ import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { typesOfHandler } from '../wiring/handler-names.ts'
+import { consumerPart, typesOfHandler } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import { type DeployedConsumers, readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'
 import { findOtherRuns, type OtherRun, type Receiver, runsAheadOf } from './other-handlers.ts'
 import type { DeadLetter } from './stored-letters.ts'
+
+/*
+ * Would a dead letter run out of order if it were sent again? It would if a later event of its group *overtakes* it,
+ * which means that the later event has run first, or will. The later events are read from the outbox table, newest
+ * first, until one overtakes. The first rule that applies to a later event decides whether it does:
+ *
+ *   1. It is dead too, or its outbox row was discarded.                                 no
+ *   2. The dead letter is an outbox row.                                                yes, if the event was relayed
+ *   3. The handler has handled it.                                                      yes
+ *   4. The dead letter holds its group, or SQS itself moved it to the DLQ.              no
+ *   5. The handler has a ledger row for it.                                             yes, if it will still run
+ *   6. The handler's event types are known.                                             yes, if it has one of them
+ *   7. It has the same type as the dead letter.                                         yes
+ *   8. Otherwise.                                                                       maybe
+ *
+ * Rules 5 to 8 rest on this: an event that is sent again joins the end of the queue, behind those that are queued.
+ */
 
 /**
  * Whether a redriven event runs out of order. `yes`: a later event of its group runs first. `unknown`: this could not
@@ -26,36 +44,44 @@ export type OrderVerdict = 'yes' | 'unknown' | undefined
 /** `overtaken` is about the event's own handler. `ahead` has the later events that other handlers can run first. */
 type OrderResult = { readonly overtaken: OrderVerdict; readonly ahead: readonly OtherRun[] }
 
-/**
- * What was learned by checking a group's events from newest to oldest. Its numbers are sequence numbers:
- * - `handled`: the newest event that has run, or will run, before the redriven event.
- * - `checked`: the oldest event that was checked.
- * - `doubted`: the newest event for which this is unclear, because the handler's event types are unknown.
- * - `others`: the checked events that only other handlers of the consumer take.
- */
-type HandledUpTo = {
-  readonly handled: number
-  readonly checked: number
-  readonly doubted: number
-  readonly others: readonly OtherRun[]
+/** What the outbox rows of a group show for one handler. The numbers are sequence numbers, and are absent if none. */
+type GroupScan = {
+  /** The newest event that overtakes. The scan ends there. */
+  overtaker?: number
+  /** The newest event that may overtake. */
+  possibleOvertaker?: number
+  /** The oldest event that the scan has reached. */
+  oldestChecked?: number
+  /** The checked events that only other handlers of the consumer take. */
+  readonly otherRuns: OtherRun[]
 }
 
-/**
- * What the order check knows about a handler. `isHeld`: it makes a group's later events wait until the dead letter is
- * resolved. `types`: the event types that it subscribes to, if known.
- */
-type HandlerFacts = Receiver & { readonly isHeld: boolean; readonly types: readonly string[] | undefined }
+/** The handler that will get the dead letter. `types` are the event types that it subscribes to, if known. */
+type HandlerFacts = Receiver & { readonly types: readonly string[] | undefined }
+
+/** What all calls of one order check share. */
+type OrderCheck = {
+  readonly system: CheckedSystem
+  /** The `deadKey` of each dead letter that the caller has listed. */
+  readonly deadKeys: ReadonlySet<string>
+  readonly newName: string | undefined
+  readonly replayConsumer: WiredConsumer | undefined
+  /** Read when it is first needed. */
+  deployed?: Promise<DeployedConsumers>
+}
 
 /** The maximum number of events per group that are looked up in the ledger. */
 const MAX_LOOKUPS = 200
 
+/** The `handler` of a message that SQS itself moved to the DLQ. It stands for all handlers. */
+const MOVED_BY_SQS = 'sqs'
+
 /**
- * Creates a function that checks whether a dead letter would run out of order if it were redriven, because later events
- * of its group run first. `as` is the handler's new name, if any. A replay has no stored messages, so it passes the
- * handler's `consumer`.
+ * Creates a function that checks whether a dead letter would run out of order. `as` is the handler's new name, if any.
+ * A redrive passes that function the stored message (`letter`). A replay has none, so it names the `consumer` here.
  *
- * Call the function for a group's dead letters in order, before sending them. The first call reads the group's events
- * from newest to oldest, and later calls reuse that result.
+ * Call the function for a group's dead letters from oldest to newest, before sending them. Each handler's group is
+ * scanned only once, back to the dead letter of the first call, and later calls reuse that scan.
  */
 export function createOrderCheck(
   system: CheckedSystem,
@@ -63,100 +89,127 @@ export function createOrderCheck(
   as?: string,
   consumer?: WiredConsumer,
 ): (item: DeadItem, letter?: DeadLetter) => Promise<OrderResult> {
-  const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
-  const known = new Map<string, Promise<HandledUpTo | undefined>>()
-  const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
-
-  let deployed: Promise<DeployedConsumers> | undefined
-  const consumersOn = async ({ ledger }: DeadLetter): Promise<readonly WiredConsumer[]> => {
-    deployed ??= readDeployedConsumers({ ...system, ledgerTables: [] }, new Set())
-    return (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-  }
-
-  const readHandler = async ({ handler }: DeadItem, letter?: DeadLetter): Promise<HandlerFacts> => {
-    const name = as ?? letter?.name ?? handler
-    const consumers = letter ? await consumersOn(letter) : [consumer ?? []].flat()
-    const ledgerTable = letter?.ledger.tableName ?? consumer?.ledgerTable ?? ''
-    // A consumer that the handler has left knows only its former types.
-    const running = consumers.filter((one) => runsHandler(one, name))
-    const types = [...running, ...consumers].map((one) => typesOfHandler(one, name)).find((one) => one !== undefined)
-    return { names: [handler, name], ledgerTable, consumers, types, isHeld: staysHeld(letter) }
-  }
-
-  const comesFirst = (
-    { handler, type }: DeadItem,
-    row: RowSummary,
-    { ledgerEntries }: LedgerEvent,
-    { isHeld, types }: HandlerFacts,
-  ): boolean | 'unknown' => {
-    const own = ledgerEntries.filter(
-      ({ name }) => name === as || handler === 'sqs' || selectsHandler(handler.replace(/\/-$/, ''), name),
-    )
-    if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
-    // A redriven event joins the end of the queue, so later events that are already queued normally run first. There
-    // are two exceptions. The handler may make later events wait behind the dead letter (`isHeld`). Or SQS itself moved
-    // the dead letter to the DLQ, and may have moved the later events there too.
-    if (isHeld || handler === 'sqs') return false
-    if (own.length > 0) return own.some((one) => isActive(one.row))
-    if (types) return types.includes(row.type ?? '')
-    return row.type === type ? true : 'unknown'
-  }
-
-  const readProgress = async (
-    item: DeadItem,
-    rows: AsyncIterable<RowSummary>,
-    letter?: DeadLetter,
-  ): Promise<HandledUpTo> => {
-    let taker: HandlerFacts | undefined
-    let checked = Number.POSITIVE_INFINITY
-    let lookups = 0
-    let doubted = -1
-    const others: OtherRun[] = []
-
-    for await (const row of rows) {
-      if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
-      checked = Number(row.sk)
-      if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
-      if (item.where === 'row' && row.state !== 'relayed') continue
-
-      lookups += 1
-      taker ??= await readHandler(item, letter)
-      if (row.history.at(-1)?.action === 'discard') continue
-      if (item.where === 'row') return { handled: checked, checked, doubted, others }
-
-      const event = await readFromAllLedgers(system, row.id)
-      others.push(...findOtherRuns(taker, row, event))
-      const isFirst = comesFirst(item, row, event, taker)
-      if (isFirst === true) return { handled: checked, checked, doubted, others }
-      // This later event has a different type, and might run first. Warn about it, unless the dead letter reached no
-      // handler (its name is `<consumer>/-`). Such a dead letter has no types to compare, so every queued event would
-      // cause this warning.
-      if (isFirst === 'unknown' && !isConsumerWide(item.handler)) doubted = Math.max(doubted, checked)
-    }
-
-    return { handled: -1, checked, doubted, others }
-  }
+  const deadKeys = new Set(dead.map(({ handler, id }) => deadKey(handler, id)))
+  const check: OrderCheck = { system, deadKeys, newName: as, replayConsumer: consumer }
+  const scans = new Map<string, Promise<GroupScan | undefined>>()
 
   return async (item, letter) => {
-    const unknown = staysHeld(letter) ? undefined : 'unknown'
+    // A hold keeps the order, so there is no reason to warn if the check is incomplete.
+    const ifUnclear = holdsGroup(check, letter) ? undefined : 'unknown'
     const { handler, source, group, sequence } = item
     if (source === undefined || group === undefined || sequence === undefined)
-      return { overtaken: letter !== undefined && hasForeignGroup(letter) ? unknown : undefined, ahead: [] }
+      return { overtaken: letter !== undefined && hasForeignGroup(letter) ? ifUnclear : undefined, ahead: [] }
 
-    const name = JSON.stringify([handler, source, group])
-    if (!known.has(name)) {
+    const scanKey = JSON.stringify([handler, source, group])
+    if (!scans.has(scanKey)) {
       const rows = groupRows(system, { source, group }, { from: formatSequence(sequence), descending: true })
-      known.set(name, ifAllowed(readProgress(item, rows, letter), name, new Set()))
+      scans.set(scanKey, ifAllowed(scanGroup(check, rows, item, letter), scanKey, new Set()))
     }
+    const scan = await scans.get(scanKey)
+    // IAM has denied one of the scan's reads.
+    if (scan === undefined) return { overtaken: ifUnclear, ahead: [] }
 
-    const progress = await known.get(name)
-    if (progress === undefined) return { overtaken: unknown, ahead: [] }
-
-    const ahead = runsAheadOf(sequence, progress.others)
-    if (progress.handled > sequence) return { overtaken: 'yes', ahead }
-    return { overtaken: progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown, ahead }
+    const verdicts = { yes: 'yes', no: undefined, maybe: ifUnclear } as const
+    return { overtaken: verdicts[isOvertaken(sequence, scan)], ahead: runsAheadOf(sequence, scan.otherRuns) }
   }
 }
+
+type Answer = 'yes' | 'no' | 'maybe'
+
+/** The answer is `no` only if the scan got back as far as the event with this sequence number. */
+function isOvertaken(sequence: number, { overtaker, possibleOvertaker, oldestChecked }: GroupScan): Answer {
+  if (overtaker !== undefined && overtaker > sequence) return 'yes'
+  if (possibleOvertaker !== undefined && possibleOvertaker > sequence) return 'maybe'
+  return oldestChecked !== undefined && oldestChecked <= sequence ? 'no' : 'maybe'
+}
+
+/** Applies the rules to `rows`, which go from the group's newest event back to the dead letter `item`. */
+async function scanGroup(
+  check: OrderCheck,
+  rows: AsyncIterable<RowSummary>,
+  item: DeadItem,
+  letter: DeadLetter | undefined,
+): Promise<GroupScan> {
+  const scan: GroupScan = { otherRuns: [] }
+  let handler: HandlerFacts | undefined
+  let lookups = 0
+
+  for await (const row of rows) {
+    if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
+    const sequence = Number(row.sk)
+    scan.oldestChecked = sequence
+
+    const isDeadToo = row.state === 'dead' || check.deadKeys.has(deadKey(item.handler, row.id))
+    if (row.id === item.id || isDeadToo) continue
+    if (item.where === 'row' && row.state !== 'relayed') continue
+
+    lookups += 1
+    handler ??= await readHandler(check, item, letter)
+    if (row.history.at(-1)?.action === 'discard') continue
+    if (item.where === 'row') return { ...scan, overtaker: sequence }
+
+    const event = await readFromAllLedgers(check.system, row.id)
+    scan.otherRuns.push(...findOtherRuns(handler, row, event))
+    const later = { type: row.type, ledgerRows: ledgerRowsOf(event, item.handler, check.newName) }
+    const answer = overtakes(later, item, { types: handler.types, holdsGroup: holdsGroup(check, letter) })
+    if (answer === 'yes') return { ...scan, overtaker: sequence }
+    // A dead letter that reached no handler has no types to compare, so every queued event would cause a warning.
+    if (answer === 'maybe' && !isConsumerWide(item.handler)) scan.possibleOvertaker ??= sequence
+  }
+  return scan
+}
+
+/** Rules 3 to 8. `ledgerRows` are the later event's rows for the dead letter's handler. */
+function overtakes(
+  later: { readonly type: string | undefined; readonly ledgerRows: readonly (LedgerRow | undefined)[] },
+  deadLetter: DeadItem,
+  handler: Pick<HandlerFacts, 'types'> & { readonly holdsGroup: boolean },
+): Answer {
+  if (later.ledgerRows.some((row) => stateOf(row) === 'handled' && wasHandled(row))) return 'yes'
+  // If SQS moved the dead letter to the DLQ, it may have moved the later events there too.
+  if (handler.holdsGroup || deadLetter.handler === MOVED_BY_SQS) return 'no'
+  if (later.ledgerRows.length > 0) return later.ledgerRows.some(isActive) ? 'yes' : 'no'
+  if (handler.types !== undefined) return handler.types.includes(later.type ?? '') ? 'yes' : 'no'
+  return later.type === deadLetter.type ? 'yes' : 'maybe'
+}
+
+/** Returns an event's ledger rows for the handlers that a dead letter's `handler` stands for, and for its new name. */
+function ledgerRowsOf(
+  { ledgerEntries }: LedgerEvent,
+  handler: string,
+  newName: string | undefined,
+): readonly (LedgerRow | undefined)[] {
+  const selector = isConsumerWide(handler) ? consumerPart(handler) : handler
+  return ledgerEntries
+    .filter(({ name }) => handler === MOVED_BY_SQS || name === newName || selectsHandler(selector, name))
+    .map(({ row }) => row)
+}
+
+async function readHandler(check: OrderCheck, item: DeadItem, letter: DeadLetter | undefined): Promise<HandlerFacts> {
+  const { newName, replayConsumer } = check
+  const name = newName ?? letter?.name ?? item.handler
+  const ledgerTable = letter?.ledger.tableName ?? replayConsumer?.ledgerTable ?? ''
+  const replayConsumers = replayConsumer === undefined ? [] : [replayConsumer]
+  const consumers = letter === undefined ? replayConsumers : await readConsumersOf(check, ledgerTable)
+
+  // Prefer the consumers that run the handler now. One that the handler has left knows only its former types.
+  const running = consumers.filter((one) => runsHandler(one, name))
+  const types = [...running, ...consumers].map((one) => typesOfHandler(one, name)).find((one) => one !== undefined)
+  return { names: [item.handler, name], ledgerTable, consumers, types }
+}
+
+async function readConsumersOf(check: OrderCheck, ledgerTable: string): Promise<readonly WiredConsumer[]> {
+  check.deployed ??= readDeployedConsumers({ ...check.system, ledgerTables: [] }, new Set())
+  const { consumers } = await check.deployed
+  return consumers.filter((consumer) => consumer.ledgerTable === ledgerTable)
+}
+
+/** Whether the group's later events wait behind this dead letter. A hold does not apply to a handler's new name. */
+function holdsGroup({ newName }: OrderCheck, letter: DeadLetter | undefined): boolean {
+  return letter?.hold !== undefined && newName === undefined
+}
+
+const deadKey = (handler: string, id: string): string => `${handler} ${id}`
 
 /**
  * Whether another program has put the event into an SQS message group, although the event has no `group` field. This
