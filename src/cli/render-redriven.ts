@@ -1,6 +1,6 @@
 import { omitUndefined } from '../base/members.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
-import { GOT_SERVER_ERROR, GOT_UNREADABLE_RESPONSE } from '../ops/dead-letters/uncertain-calls.ts'
+import { GOT_SERVER_ERROR, GOT_UNREADABLE_RESPONSE } from '../ops/dead-letters/uncertain-runs.ts'
 import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
