@@ -1,14 +1,28 @@
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isActive, isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { roundFrom } from '../../old-formats/hashed-id.ts'
 import { anyOf } from '../one-or-many.ts'
 import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type ChooseHandlers, subscriberOf } from './choose-handlers.ts'
+import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import type { NotSent } from './replay-summary.ts'
 import { type HandlerRow, readHandlers } from './selection/read-handlers.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
+
+/*
+ * Which handlers get an event that the operator has named for a replay? For each handler, the first rule that applies
+ * decides. A handler *has started* the replay if its ledger row has reached the round that this replay sends.
+ *
+ *   1. The handler or the option `type` does not take the event's type.   other-type, not-selected
+ *   2. With `missing`: the handler has not finished the event.            send
+ *   3. The event was erased with `forget`.                                forgotten
+ *   4. It was discarded.                                                  discarded, or send with `withDiscarded`
+ *   5. It is a dead letter, or is parked behind one.                      dead
+ *   6. With `missing`: every other event.                                 finished, too-old
+ *   7. The handler is still working on it.                                retrying, with one exception (see below)
+ *   8. The handler has started the replay, and so has finished it.        replayed
+ *   9. Otherwise.                                                         send
+ */
 
 /**
  * The round of every replay of named events, except with `again`. It is above any count of redrives, and below the
@@ -17,15 +31,25 @@ import type { ReplayOptions } from './selection/replay-options.ts'
  */
 export const NAMED_ROUND = 100_000
 
-/** An event that a handler gets, with the handler's ledger row. */
+/** An event that a handler gets, with the handler's ledger row. `wasReplayed`: some replay has run it before. */
 export type ChosenDelivery = HandlerRow & { readonly event: DeliveredRow; readonly wasReplayed: boolean }
 
 type ChooseOptions = {
-  /** With `again`: the round of this replay, if it has begun. */
+  /** The round in the replay's record, if it has begun. It replaces `NAMED_ROUND` only with `again`. */
   readonly round?: number | undefined
   /** With `missing`: picks the handlers that have not finished the event. */
   readonly chooseMissing?: ChooseHandlers | undefined
+  /** Called for each handler that gets the event. */
   readonly notice?: (chosen: ChosenDelivery) => void
+}
+
+/** What rules 2 to 9 need besides the handler's ledger rows. */
+type Facts = {
+  /** The handlers that have not finished the event. Undefined without `missing`. */
+  readonly missing: readonly string[] | undefined
+  readonly withDiscarded: boolean | undefined
+  /** This replay's round as the ledger stores it. Undefined if it is not chosen yet, so no handler has started it. */
+  readonly replayRound: number | undefined
 }
 
 /** Returns a function that picks the handlers for a named event, and tells why the other handlers do not get it. */
@@ -36,53 +60,71 @@ export function chooseNamed(
 ): ChooseHandlers {
   const { again, withDiscarded } = options
   const handlers = [...new Set(options.handlers)]
-  const takes = (name: string, type: string): boolean =>
-    options.type !== undefined || (typesOfHandler(consumer, name)?.includes(type) ?? true)
+  const roundToSend = again && round ? round : NAMED_ROUND
 
   return async (event) => {
     const { type } = identityOf(event)
-    const subscribed = handlers.filter((name) => takes(name, type))
-    if (subscribed.length === 0 || !anyOf(options.type, (name) => name === type)) {
-      const because = subscribed.length === 0 ? 'other-type' : 'not-selected'
-      return { subscribers: [], discarded: [], passedOver: handlers.map((name) => ({ name, because })) }
-    }
+    // The option `type` overrides the recorded subscriptions, which may be outdated.
+    const subscribed = options.type === undefined ? handlers.filter((name) => mayTake(consumer, name, type)) : handlers
+    if (subscribed.length === 0) return passOverAll(handlers, 'other-type')
+    if (!anyOf(options.type, (selected) => selected === type)) return passOverAll(handlers, 'not-selected')
 
     const rows = await readHandlers(consumer.ledger, subscribed, event)
     const missing = (await chooseMissing?.(event))?.subscribers.map(({ name }) => name)
-    const namedRound = roundFrom(eventIn(event.body)?.life, NAMED_ROUND)
-    const hasReached = (own: LedgerRow | undefined, least = Infinity): boolean => (own?.round ?? 0) >= least
+    // For an event with a hashed id, the ledger adds the event's creation time to `NAMED_ROUND`.
+    const storedNamedRound = roundFrom(eventIn(event.body)?.life, NAMED_ROUND)
+    const facts: Facts = { missing, withDiscarded, replayRound: again ? round : storedNamedRound }
 
-    const whyNot = ({ name, own, row }: HandlerRow): NotSent | undefined => {
-      const state = stateOf(row)
-      if (missing?.includes(name)) return undefined
-      if (state === 'forgotten') return state
-      if (state === 'discarded') return withDiscarded ? undefined : state
-      if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
-      if (missing !== undefined) return isDone(own) ? 'finished' : 'too-old'
-
-      const hasStarted = hasReached(own, again ? round : namedRound)
-      if (!isActive(own)) return hasStarted ? 'replayed' : undefined
-      // The queued message of an unfinished event would finish it, and ours would run it again. Within one round ours
-      // is only a duplicate, which helps if the other one was purged.
-      return hasStarted && state !== 'retrying' ? undefined : 'retrying'
+    const subscribers: HandlerChoice['subscribers'][number][] = []
+    const passedOver: { readonly name: string; readonly because: NotSent }[] = []
+    for (const handler of rows) {
+      const decision = decide(handler, facts)
+      if (decision === 'send') {
+        notice?.({ ...handler, event, wasReplayed: isDone(handler.own) && hasReached(handler, storedNamedRound) })
+        subscribers.push({ ...subscriberOf(handler), round: aboveDiscard(handler, roundToSend) })
+      } else passedOver.push({ name: handler.name, because: decision })
     }
 
-    const decided = rows.map((one) => ({ ...one, because: whyNot(one) }))
-    const chosen = decided.filter(({ because }) => because === undefined)
-    for (const one of chosen)
-      notice?.({ ...one, event, wasReplayed: isDone(one.own) && hasReached(one.own, namedRound) })
-
-    // A discard can raise the row's round, in order to stop messages that are still queued.
-    const roundOf = ({ own }: HandlerRow): number => {
-      const wanted = again && round ? round : NAMED_ROUND
-      const afterDiscard = own && stateOf(own) === 'discarded' ? own.round + 1 : 0
-      return Math.max(wanted, afterDiscard)
-    }
-    const passedOver = decided.flatMap(({ name, because }) => (because === undefined ? [] : { name, because }))
-    return {
-      subscribers: chosen.map((one) => ({ ...subscriberOf(one), round: roundOf(one) })),
-      discarded: passedOver.filter(({ because }) => because === 'discarded').map(({ name }) => name),
-      passedOver,
-    }
+    const discarded = passedOver.filter(({ because }) => because === 'discarded').map(({ name }) => name)
+    return { subscribers, discarded, passedOver }
   }
+}
+
+/**
+ * Rules 2 to 9. `own` is the handler's own ledger row. `row` is the same, but falls back to the consumer's row for a
+ * message that reached no handler. An erasure, discard or dead letter in that row applies to all handlers.
+ */
+function decide(handler: HandlerRow, { missing, withDiscarded, replayRound }: Facts): 'send' | NotSent {
+  const { name, own, row } = handler
+  if (missing?.includes(name)) return 'send'
+  if (stateOf(row) === 'forgotten') return 'forgotten'
+  if (stateOf(row) === 'discarded') return withDiscarded ? 'send' : 'discarded'
+  if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
+  if (missing !== undefined) return isDone(own) ? 'finished' : 'too-old'
+
+  const hasStarted = replayRound !== undefined && hasReached(handler, replayRound)
+  if (isActive(own)) {
+    // The event's queued message would finish it, and ours would then run it again. The exception: if the handler is
+    // running or waiting in this replay's round, ours is only a duplicate, which helps if the other one was purged.
+    return hasStarted && stateOf(own) !== 'retrying' ? 'send' : 'retrying'
+  }
+  return hasStarted ? 'replayed' : 'send'
+}
+
+/** Whether the handler subscribes to the type. Also true if its types are unknown. */
+function mayTake(consumer: WiredConsumer, handler: string, type: string): boolean {
+  return typesOfHandler(consumer, handler)?.includes(type) ?? true
+}
+
+function passOverAll(handlers: readonly string[], because: NotSent): HandlerChoice {
+  return { subscribers: [], discarded: [], passedOver: handlers.map((name) => ({ name, because })) }
+}
+
+function hasReached({ own }: HandlerRow, round: number): boolean {
+  return (own?.round ?? 0) >= round
+}
+
+/** A discard can raise the row's round, in order to stop messages that are still queued. Ours must be above that. */
+function aboveDiscard({ own }: HandlerRow, round: number): number {
+  return own !== undefined && stateOf(own) === 'discarded' ? Math.max(round, own.round + 1) : round
 }
