@@ -2,15 +2,14 @@ import { omitUndefined } from '../../base/members.ts'
 import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
 import type { EventRef } from '../find/find-event.ts'
 import { findRows, type RowLocation } from '../find/find-rows.ts'
-import { historyEntry } from '../row-summary.ts'
+import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { identityOf } from '../store/row-event.ts'
 import { namesOf } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
-import type { ChooseHandlers } from './choose-handlers.ts'
 import { type ChosenDelivery, chooseNamed } from './choose-named.ts'
-import { beginReplay, endReplay, listReplays } from './dynamo-replay-record.ts'
+import { beginReplay, endReplay, listReplays, type ReplayRecord } from './dynamo-replay-record.ts'
 import { chooseMissing } from './find-missing.ts'
 import { namedWarnings, type PlannedDelivery, rowKeyHash } from './named-warnings.ts'
 import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
@@ -21,15 +20,44 @@ import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
 import { withEventsAdvice } from './warnings/follow-ups.ts'
 
+/*
+ * A replay of the events that the operator has named in `options.events`:
+ *
+ *   1. Find the outbox row for each name.
+ *   2. Plan: choose the handlers for each row without sending, and collect the warnings. A dry run ends here.
+ *   3. Report the warnings, so that the caller can still abort.
+ *   4. Store a record of the replay, and send. This reads the rows and chooses the handlers afresh, so an event that
+ *      has failed or was erased since step 2 is left out.
+ */
+
 type Target = Pick<SendContext, 'consumer' | 'relays' | 'unchecked' | 'observer'>
+
+/** What steps 2 and 4 work on. `keys` are those of the outbox rows that were found, each once. */
+type NamedReplay = {
+  readonly system: CheckedSystem
+  readonly options: ReplayOptions
+  readonly target: Target
+  readonly keys: readonly RowKey[]
+  /** The name of the replay's record. The same options give the same name, so a rerun finds the record. */
+  readonly recordName: string
+}
+
+type Plan = {
+  /** What a dry run would report. */
+  readonly summary: ReplaySummary
+  /** One entry for each event and handler that would be sent. */
+  readonly planned: readonly PlannedDelivery[]
+  readonly warnings: readonly string[]
+  /** With `missing`: whether events may be lost that this replay cannot resend. */
+  readonly mayBeLost: boolean
+}
+
+const ABORTED: ReplaySummary = { replayed: 0, left: 0, whole: false }
 
 const ONLY_THE_REST =
   'Repeat only the names that were left out, for the handlers that did not get them. The others were sent, and --again would run them once more.'
 
-/**
- * Replays the events that `options.events` names. It reads them twice: first to warn, and then to send. The second time
- * decides, so an event that has failed or was erased in between is left out.
- */
+/** Replays the events that `options.events` names. The result lists each of them with its outcome. */
 export async function replayNamed(
   system: CheckedSystem,
   options: ReplayOptions,
@@ -37,74 +65,127 @@ export async function replayNamed(
 ): Promise<ReplaySummary> {
   const { consumer, unchecked } = target
   const { handlers = [], missing, again, dryRun, signal, by, reason } = options
+  // This checks `by` and `reason`, so it comes before the first read.
   const entry = dryRun ? undefined : historyEntry('replay', { by, reason, at: system.clock.now() })
 
   const refs = readEventList(options.events ?? [])
-  const places = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
-  if (signal?.aborted) return { replayed: 0, left: 0, whole: false }
-  const found = places.filter((place) => typeof place !== 'string')
-  const keys = [...new Map(found.map((key) => [keyText(key), key])).values()]
+  const locations = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
+  if (signal?.aborted) return ABORTED
+  const keys = distinctKeys(locations)
   if (consumer && !missing) await checkNoHeldGroups(system, consumer, options, groupsAmong(keys))
 
-  const name = checkpointKey(options)
+  const replay: NamedReplay = { system, options, target, keys, recordName: checkpointKey(options) }
+  const plan = await planReplay(replay)
+  const resultOf = (summary: ReplaySummary): ReplaySummary => ({
+    ...withAbsent(summary, refs, locations, handlers),
+    ...omitUndefined({ warnings: undefinedIfEmpty(plan.warnings) }),
+    ...(plan.mayBeLost && { mayBeLost: true }),
+  })
+  // Only a dry run has no history entry.
+  if (entry === undefined) return resultOf(plan.summary)
+
+  for (const warning of plan.warnings) options.onWarning?.(warning)
+  if (consumer && !missing && !signal?.aborted) options.onCounted?.(plan.summary.repeated ?? 0)
+  if (signal?.aborted) return resultOf(ABORTED)
+
+  const record = await storeRecord(replay, plan, entry)
+  const result = resultOf(await sendRecorded(replay, record))
+  return again && isPartlySent(result) ? { ...result, warnings: [ONLY_THE_REST, ...plan.warnings] } : result
+}
+
+/** Step 2. It changes nothing. */
+async function planReplay(replay: NamedReplay): Promise<Plan> {
+  const { system, options, target, recordName } = replay
+  const { consumer, observer } = target
+
   const records = await listReplays(system)
-  const interrupted = records.find((one) => one.name === name && one.ended === undefined)
-  const walk: SendContext['walk'] = (...walking) => walkNamed(...walking, keys)
-  // The events are known, so a warning about older rows that have expired does not apply.
-  const startRepair = async () =>
-    consumer && missing
-      ? chooseMissing(system, consumer, { ...options, from: system.clock.now() }, unchecked)
-      : undefined
+  const interrupted = records.find(({ name, ended }) => name === recordName && ended === undefined)
+  const others = records.filter(({ name }) => name !== recordName)
 
   const planned: PlannedDelivery[] = []
-  const notice = ({ event, ...chosen }: ChosenDelivery): void =>
-    void planned.push({ ...chosen, ...identityOf(event), key: { pk: event.pk, sk: event.sk }, first: event.first })
-  const repair = await startRepair()
+  const missingCheck = await startMissingCheck(replay)
   const choose =
-    consumer && chooseNamed(consumer, options, { round: interrupted?.round, chooseMissing: repair?.choose, notice })
-  const planning = dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
-  const plan = await sendAll(system, planning, { ...target, choose, walk })
+    consumer &&
+    chooseNamed(consumer, options, {
+      round: interrupted?.round,
+      chooseMissing: missingCheck?.choose,
+      notice: (chosen) => planned.push(withoutData(chosen)),
+    })
+  const dryOptions = options.dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
+  const summary = await sendAll(system, dryOptions, { ...target, choose, walk: walkOver(replay) })
 
-  const others = records.filter((one) => one.name !== name)
-  const maxGroups = target.observer?.maxGroups
-  const doubts = repair?.doubts()
+  const doubts = missingCheck?.doubts()
   const warnings = [
     ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
-    ...(plan.warnings ?? []),
+    ...(summary.warnings ?? []),
     ...(doubts?.warnings ?? []),
-    ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }, maxGroups) : []),
   ]
+  if (consumer && summary.whole)
+    warnings.push(...(await namedWarnings(system, consumer, options, { planned, others }, observer?.maxGroups)))
+  return { summary, planned, warnings, mayBeLost: doubts?.mayBeLost ?? false }
+}
 
-  const finish = (summary: ReplaySummary): ReplaySummary => ({
-    ...withAbsent(summary, refs, places, handlers),
-    ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }),
-    ...(doubts?.mayBeLost && { mayBeLost: true }),
-  })
+/** Creates the replay's record, or returns that of an interrupted run, so that this run continues in the same round. */
+function storeRecord(replay: NamedReplay, { planned }: Plan, entry: HistoryEntry): Promise<ReplayRecord> {
+  const { system, options, recordName } = replay
+  const { handlers = [] } = options
 
-  if (entry === undefined) return finish(plan)
-  for (const warning of warnings) options.onWarning?.(warning)
-  if (consumer && !missing && !signal?.aborted) options.onCounted?.(plan.repeated ?? 0)
-  if (signal?.aborted) return finish({ replayed: 0, left: 0, whole: false })
+  // The round is the current time. To run the events again, it must also be above their rows' rounds, which may come
+  // from a computer whose clock was ahead.
+  const lowestRound = options.again ? Math.max(0, ...planned.map(({ own }) => (own?.round ?? 0) + 1)) : 0
+  const round = Math.max(system.clock.now(), lowestRound)
 
-  // Another computer's clock may have been ahead when it started an earlier replay.
-  const least = again ? Math.max(0, ...planned.map(({ own }) => (own?.round ?? 0) + 1)) : 0
+  // Later replays compare their events with these hashes, to warn about the order within a group.
   const marks = [...new Set(planned.flatMap(({ key }) => (isOrderedKey(key) ? rowKeyHash(key) : [])))]
-  const record = await beginReplay(
-    system,
-    { name, entry, again: true, command: commandOf(options), named: { handlers, marks } },
-    { round: Math.max(system.clock.now(), least) },
-  )
 
-  const chooseNow: ChooseHandlers | undefined =
-    consumer && chooseNamed(consumer, options, { round: record.round, chooseMissing: (await startRepair())?.choose })
+  // `again: true` replaces a finished record, whatever `options.again` says. The ledger decides which events run again.
+  const request = { name: recordName, entry, again: true, command: commandOf(options), named: { handlers, marks } }
+  return beginReplay(system, request, { round })
+}
+
+/** Sends the events, and ends the record if all of them were visited. */
+async function sendRecorded(replay: NamedReplay, record: ReplayRecord): Promise<ReplaySummary> {
+  const { system, options, target, recordName } = replay
+  const { consumer } = target
+  const { round } = record
+
+  const missingCheck = await startMissingCheck(replay)
+  const choose = consumer && chooseNamed(consumer, options, { round, chooseMissing: missingCheck?.choose })
   // The name is part of the SQS deduplication id. It must be new, or SQS would drop a resend just after a purge.
-  const thisRun = { ...record, name: `${name} ${system.clock.id()}` }
-  const summary = await sendAll(system, options, { ...target, choose: chooseNow, walk, record: thisRun })
-  if (summary.whole) await endReplay(system, record)
+  const thisRun = { ...record, name: `${recordName} ${system.clock.id()}` }
+  const summary = await sendAll(system, options, { ...target, choose, walk: walkOver(replay), record: thisRun })
 
-  const result = finish({ ...summary, round: record.round })
-  const isPartial = result.whole && result.replayed > 0 && result.events?.some(({ outcome }) => outcome === 'left')
-  return again && isPartial ? { ...result, warnings: [ONLY_THE_REST, ...warnings] } : result
+  if (summary.whole) await endReplay(system, record)
+  return { ...summary, round }
+}
+
+/** With `missing`, prepares to find the handlers that have not finished an event. Each pass needs its own check. */
+async function startMissingCheck({ system, options, target }: NamedReplay): Promise<MissingCheck | undefined> {
+  const { consumer, unchecked } = target
+  if (consumer === undefined || !options.missing) return undefined
+  // `from` turns off the warning about older rows that have expired, which does not apply to named events.
+  return chooseMissing(system, consumer, { ...options, from: system.clock.now() }, unchecked)
+}
+
+type MissingCheck = Awaited<ReturnType<typeof chooseMissing>>
+
+function walkOver({ keys }: NamedReplay): NonNullable<SendContext['walk']> {
+  return (system, options, walk) => walkNamed(system, options, walk, keys)
+}
+
+function withoutData({ event, ...chosen }: ChosenDelivery): PlannedDelivery {
+  return { ...chosen, ...identityOf(event), key: { pk: event.pk, sk: event.sk }, first: event.first }
+}
+
+/** Whether the replay ran to its end, but sent only some of the events. */
+function isPartlySent({ whole, replayed, events = [] }: ReplaySummary): boolean {
+  return whole && replayed > 0 && events.some(({ outcome }) => outcome === 'left')
+}
+
+/** A location is a row's key, or a string that says why there is no row. Several names can lead to the same row. */
+function distinctKeys(locations: readonly RowLocation[]): readonly RowKey[] {
+  const keys = locations.filter((location) => typeof location !== 'string')
+  return [...new Map(keys.map((key) => [keyText(key), key])).values()]
 }
 
 function groupsAmong(keys: readonly RowKey[]): readonly { readonly source: string; readonly group: string }[] {
@@ -113,20 +194,21 @@ function groupsAmong(keys: readonly RowKey[]): readonly { readonly source: strin
   )
 }
 
-/** Adds the names that have no outbox row to a summary. */
+/** Adds the names that have no outbox row to a summary. `locations` has one entry for each of `refs`. */
 function withAbsent(
   summary: ReplaySummary,
   refs: readonly EventRef[],
-  places: readonly RowLocation[],
+  locations: readonly RowLocation[],
   handlers: readonly string[],
 ): ReplaySummary {
   const leftBecause = { ...summary.leftBecause }
-  const absent = refs.flatMap((ref, n): readonly ListedEvent[] => {
-    const because = places[n]
-    if (typeof because !== 'string') return []
+  const absent: ListedEvent[] = []
+  for (const [n, ref] of refs.entries()) {
+    const because = locations[n]
+    if (typeof because !== 'string') continue
     leftBecause[because] = (leftBecause[because] ?? 0) + 1
-    return [{ ...('id' in ref ? { id: ref.id } : namesOf(ref)), handlers, outcome: 'left', because }]
-  })
+    absent.push({ ...('id' in ref ? { id: ref.id } : namesOf(ref)), handlers, outcome: 'left', because })
+  }
 
   const left = summary.left + absent.length
   return { ...summary, left, ...(left > 0 && { leftBecause }), events: [...(summary.events ?? []), ...absent] }
