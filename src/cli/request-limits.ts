@@ -1,20 +1,34 @@
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
 import { repeatInBackground } from '../base/clock.ts'
 import type { ResumptionStep } from '../ops/stored-messages/resumption.ts'
+import {
+  type Countdown,
+  createCountdown,
+  ENDING_MS,
+  hasRunOut,
+  isPastCutOff,
+  newDeadline,
+  noteFailure,
+  noteStep,
+  noteSuccess,
+  requestDeadline,
+} from './signal-countdown.ts'
+
+/*
+ * When does a command stop waiting for AWS? There are two independent limits. Each first fails the requests, so that
+ * the command can report that in its own way, and ends the command only if it has not ended by itself.
+ *
+ *   limit     counts                                  requests fail                      the command is ended
+ *   silence   from the first request, until the       at 45 s                            at 54 s
+ *             first response ends this limit
+ *   signal    from Ctrl-C or SIGTERM                  after 3 s each, and all at 8.5 s   at 9 s
+ *
+ * A command that has to resume held groups can get more time after a signal: see `signal-countdown.ts`.
+ * Time is counted in ticks, so a suspended process does not give up when it wakes.
+ */
 
 const TICK_MS = 250
-/** If AWS has not answered any request for this long, all requests fail. The command then reports that in its own way. */
 const SILENCE_MS = 45_000
-/** After a signal, each request gets this long. That leaves time for a last write, such as a replay's checkpoint. */
-const LAST_REQUEST_MS = 3000
-/** How long a command gets to end by itself, after a signal or after `SILENCE_MS`. */
-const ENDING_MS = 9000
-/** After a signal, all requests fail this long before the end, so that the command can still report what it has done. */
-const REPORT_MS = 500
-/** If held groups have to be resumed, all other work gets only this long after a signal. */
-const BEFORE_RESUMING_MS = 5000
-/** The resuming of held groups may continue for this long after its last progress. */
-const STALLED_MS = 2 * LAST_REQUEST_MS
 
 /** Ends a command that AWS has never answered, or that got a signal. */
 export type RequestLimits = {
@@ -32,128 +46,148 @@ export type RequestLimits = {
   readonly close: () => void
 }
 
-type Wait = { readonly kind: 'request' | 'credentials'; readonly since: number; readonly fail: (error: Error) => void }
+/** Something that the command is waiting for. */
+type Wait = {
+  readonly kind: 'request' | 'credentials'
+  /** How long after a signal the wait fails. Without a signal, it has no deadline. */
+  readonly deadlineMs: number
+  readonly fail: (error: Error) => void
+}
 
-/** The SDK retries a `TimeoutError`, but not an `AbortError`. */
-const failure = (name: 'TimeoutError' | 'AbortError'): Error =>
-  Object.assign(new Error('the command has stopped waiting for AWS'), { name })
+type Command = {
+  readonly signal: AbortSignal
+  readonly countdown: Countdown
+  readonly waits: Set<Wait>
+  silenceLimit: 'not started' | 'counting' | 'lifted'
+  silentMs: number
+  /** Once this is set, no request reaches AWS. */
+  isClosed: boolean
+}
 
-/** Creates the limits of one command. Time is counted in ticks, so a suspended process does not give up when it wakes. */
+/** Creates the limits of one command. */
 export function createRequestLimits(signal: AbortSignal): RequestLimits {
-  const waits = new Set<Wait>()
-  /** The actions that have had a request cut off, such as `SendMessageBatch`. */
-  const unanswered = new Set<unknown>()
-  let aws: 'not asked' | 'silent' | 'awaited' = 'not asked'
-  let silentMs = 0
-  let stoppingMs = 0
-  let isClosed = false
-  /** The value of `stoppingMs` from which every request fails. */
-  let cutOffMs = ENDING_MS - REPORT_MS
-  /**
-   * A group takes several requests, so each response counts as progress. But after a failed request, only a resumed
-   * group does. Otherwise DynamoDB's responses would keep the command waiting for a silent SQS.
-   */
-  let resuming: 'no' | 'sound' | 'failing' = 'no'
-
-  const allow = (ms: number): void => {
-    cutOffMs = Math.max(cutOffMs, stoppingMs + ms)
-  }
-
-  const follow = (step: ResumptionStep): void => {
-    resuming = step === 'held' || step === 'ended' ? 'no' : 'sound'
-    cutOffMs = step === 'held' ? BEFORE_RESUMING_MS : Math.max(cutOffMs, ENDING_MS - REPORT_MS)
-    if (step === 'resumed') allow(STALLED_MS)
-    if (resuming === 'sound') unanswered.clear()
-  }
-
-  const noteResult = (isSuccess: boolean): void => {
-    if (resuming !== 'sound') return
-    if (isSuccess) allow(STALLED_MS)
-    else resuming = 'failing'
-  }
-
-  const close = (): void => {
-    isClosed = true
-    for (const { fail } of waits) fail(failure('TimeoutError'))
-  }
-
-  /** Returns whether the command is out of time. */
-  const tick = (): boolean => {
-    const isAtPrompt = waits.size > 0 && [...waits].every(({ kind }) => kind === 'credentials')
-    if (aws === 'silent' && !isAtPrompt) silentMs += TICK_MS
-    if (signal.aborted) stoppingMs += TICK_MS
-
-    for (const { since, fail } of waits)
-      if (stoppingMs - since >= LAST_REQUEST_MS || stoppingMs >= cutOffMs) fail(failure('AbortError'))
-
-    const isOver = stoppingMs >= Math.max(ENDING_MS, cutOffMs + REPORT_MS) || silentMs >= SILENCE_MS + ENDING_MS
-    if (isOver || silentMs === SILENCE_MS) close()
-    return isOver
-  }
-
-  const keepWaiting = (): void => {
-    if (!isClosed) aws = 'awaited'
-  }
-
-  const begin = (kind: Wait['kind'], fail: Wait['fail'], since: number = stoppingMs): (() => void) => {
-    const wait = { kind, since, fail }
-    waits.add(wait)
-    return () => void waits.delete(wait)
+  const command: Command = {
+    signal,
+    countdown: createCountdown(),
+    waits: new Set(),
+    silenceLimit: 'not started',
+    silentMs: 0,
+    isClosed: false,
   }
 
   return {
-    close,
-    keepWaiting,
-    follow,
-    watch: (agent) => {
-      const add = Reflect.get(agent, 'addRequest') as (...args: unknown[]) => void
-      const connect = agent.createConnection.bind(agent)
-
-      const addRequest = (request: ClientRequest, ...more: unknown[]): void => {
-        if (aws === 'not asked') aws = 'silent'
-        const action = request.getHeader('x-amz-target') ?? request.host
-        const fail = (error: Error): void => {
-          unanswered.add(action)
-          request.destroy(error)
-        }
-        // A retry gets no new time, because three attempts to send would leave none for a replay's checkpoint.
-        const end = begin('request', fail, unanswered.has(action) ? 0 : stoppingMs)
-
-        const onAnswer = ({ statusCode }: IncomingMessage): void => {
-          keepWaiting()
-          noteResult(statusCode === 200)
-        }
-        request.once('close', end).once('error', () => noteResult(false))
-        // A response that stalls after its headers is not an answer.
-        request.once('response', (response: IncomingMessage) => response.once('end', () => onAnswer(response)))
-
-        if (stoppingMs >= cutOffMs) process.nextTick(fail, failure('AbortError'))
-        if (isClosed) agent.destroy()
-        add.call(agent, request, ...more)
-      }
-
-      const createConnection: Agent['createConnection'] = (target, done) =>
-        isClosed ? void done?.(failure('TimeoutError'), undefined as never) : connect(target, done)
-      Object.assign(agent, { addRequest, createConnection })
-    },
-    awaitCredentials: (loading) =>
-      new Promise((resolve, reject) => void loading.then(resolve, reject).finally(begin('credentials', reject))),
-    run: (work) =>
-      new Promise((resolve, reject) => {
-        let hasEnded = false
-        repeatInBackground(TICK_MS, () => {
-          if (!hasEnded && tick()) {
-            hasEnded = true
-            reject(failure('TimeoutError'))
-          }
-          return !hasEnded
-        })
-
-        void work()
-          .then(resolve, reject)
-          .finally(() => {
-            hasEnded = true
-          })
-      }),
+    close: () => close(command),
+    keepWaiting: () => liftSilenceLimit(command),
+    follow: (step) => noteStep(command.countdown, step),
+    watch: (agent) => watchAgent(command, agent),
+    awaitCredentials: (loading) => awaitCredentials(command, loading),
+    run: (work) => run(command, work),
   }
+}
+
+function run<Value>(command: Command, work: () => Promise<Value>): Promise<Value> {
+  return new Promise((resolve, reject) => {
+    let hasEnded = false
+    repeatInBackground(TICK_MS, () => {
+      if (hasEnded) return false
+      countTick(command)
+      failOverdueWaits(command)
+      if (!isOutOfTime(command)) return true
+
+      close(command)
+      reject(failure('TimeoutError'))
+      return false
+    })
+
+    void work()
+      .then(resolve, reject)
+      .finally(() => {
+        hasEnded = true
+      })
+  })
+}
+
+function countTick(command: Command): void {
+  const { waits, signal, countdown } = command
+  const isAtPrompt = waits.size > 0 && [...waits].every(({ kind }) => kind === 'credentials')
+  if (command.silenceLimit === 'counting' && !isAtPrompt) command.silentMs += TICK_MS
+  if (signal.aborted) countdown.elapsedMs += TICK_MS
+}
+
+function failOverdueWaits(command: Command): void {
+  const { waits, countdown } = command
+  for (const { deadlineMs, fail } of waits)
+    if (countdown.elapsedMs >= deadlineMs || isPastCutOff(countdown)) fail(failure('AbortError'))
+
+  if (command.silentMs === SILENCE_MS) close(command)
+}
+
+function isOutOfTime({ countdown, silentMs }: Command): boolean {
+  return hasRunOut(countdown) || silentMs >= SILENCE_MS + ENDING_MS
+}
+
+function close(command: Command): void {
+  command.isClosed = true
+  for (const { fail } of command.waits) fail(failure('TimeoutError'))
+}
+
+/** A closed command can make no more requests, so it still has to end in time. */
+function liftSilenceLimit(command: Command): void {
+  if (!command.isClosed) command.silenceLimit = 'lifted'
+}
+
+function awaitCredentials<Value>({ waits, countdown }: Command, loading: Promise<Value>): Promise<Value> {
+  return new Promise((resolve, reject) => {
+    const wait: Wait = { kind: 'credentials', deadlineMs: newDeadline(countdown), fail: reject }
+    waits.add(wait)
+    void loading.then(resolve, reject).finally(() => waits.delete(wait))
+  })
+}
+
+/** Wraps two methods of the agent. Node calls `addRequest` for every request, but its types do not declare it. */
+function watchAgent(command: Command, agent: Agent): void {
+  const add = Reflect.get(agent, 'addRequest') as (...args: unknown[]) => void
+  const connect = agent.createConnection.bind(agent)
+
+  const addRequest = (request: ClientRequest, ...more: unknown[]): void => {
+    watchRequest(command, request)
+    // Drop the pooled connections, so that the request needs a new one, which `createConnection` refuses.
+    if (command.isClosed) agent.destroy()
+    add.call(agent, request, ...more)
+  }
+  const createConnection: Agent['createConnection'] = (target, done) =>
+    command.isClosed ? void done?.(failure('TimeoutError'), undefined as never) : connect(target, done)
+
+  Object.assign(agent, { addRequest, createConnection })
+}
+
+function watchRequest(command: Command, request: ClientRequest): void {
+  const { waits, countdown } = command
+  if (command.silenceLimit === 'not started') command.silenceLimit = 'counting'
+
+  const action = request.getHeader('x-amz-target') ?? request.host
+  const fail = (error: Error): void => {
+    countdown.failedActions.add(action)
+    request.destroy(error)
+  }
+  const wait: Wait = { kind: 'request', deadlineMs: requestDeadline(countdown, action), fail }
+  waits.add(wait)
+
+  request.once('close', () => waits.delete(wait))
+  request.once('error', () => noteFailure(countdown))
+  // A response that stalls after its headers does not count, so wait for its end.
+  request.once('response', (response) => response.once('end', () => noteResponse(command, response)))
+
+  if (isPastCutOff(countdown)) process.nextTick(fail, failure('AbortError'))
+}
+
+function noteResponse(command: Command, { statusCode }: IncomingMessage): void {
+  liftSilenceLimit(command)
+  if (statusCode === 200) noteSuccess(command.countdown)
+  else noteFailure(command.countdown)
+}
+
+/** The SDK retries a `TimeoutError`, but not an `AbortError`. */
+function failure(name: 'TimeoutError' | 'AbortError'): Error {
+  return Object.assign(new Error('the command has stopped waiting for AWS'), { name })
 }
