@@ -13,8 +13,8 @@ import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import type { WithSkippedChecks } from '../../ops/unchecked.ts'
 import type { CommitResult } from '../../outbox/commit.ts'
+import type { RootCause } from './banner-line.ts'
 import type { HandlerResult } from './describe-state.ts'
-import type { RootCause } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 export type ConsoleInfo = {

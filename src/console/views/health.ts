@@ -5,8 +5,9 @@ import { readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveriesText } from '../../ops/verify/format-findings.ts'
 import type { ApiResponses, DevTools } from './api.ts'
+import type { RootCause } from './banner-line.ts'
 import { correctFailingSince } from './failing-since.ts'
-import { findRootCauses, type RootCause } from './root-causes.ts'
+import { findRootCauses } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**

@@ -1,0 +1,35 @@
+import { omitUndefined } from '../../base/members.ts'
+import type { WORST_FIRST } from '../../ops/status/severity.ts'
+
+/** One line of the status banner: a root cause, together with its symptoms. */
+export type RootCause = {
+  readonly mood: 'bad' | 'warning'
+  readonly text: string
+  /** The handlers' error message, and the id of one event that failed with it. */
+  readonly failure?: { readonly text: string; readonly example: string }
+  /** When the problem began, in epoch milliseconds. */
+  readonly since?: number
+  /** The individual problems and affected handlers that this line summarizes. */
+  readonly details: readonly string[]
+  /**
+   * The suggested next step: a console screen, a CLI command without the `dynamodb-outbox` prefix, or advice as text.
+   */
+  readonly next: { readonly screen: Screen } | { readonly command: string } | { readonly advice: string }
+}
+
+export type Screen = '/verify' | '/dead-letters' | '/retries'
+
+/** A line of the banner, with the facts that decide its position and its symptoms. The browser does not get these. */
+export type RankedLine = RootCause & {
+  readonly rank: (typeof WORST_FIRST)[number]
+  /** The number of affected events. Among lines of the same `rank`, the one with more events comes first. */
+  readonly events?: number
+  /** The names of the handlers and consumers whose events this problem holds up in their queues. */
+  readonly delays?: readonly string[]
+}
+
+/** Returns the `since` of a line that covers all of these: the earliest one, if any has one. */
+export function earliest(all: readonly { readonly since?: number }[]): Pick<RootCause, 'since'> {
+  const times = all.flatMap(({ since }) => since ?? [])
+  return omitUndefined({ since: times.length === 0 ? undefined : times.reduce((first, one) => Math.min(first, one)) })
+}

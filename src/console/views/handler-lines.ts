@@ -1,0 +1,179 @@
+import { failureKind } from '../../ops/failure-kind.ts'
+import { pluralize } from '../../ops/format.ts'
+import type { PauseState } from '../../ops/pause/pause.ts'
+import { holdText, pauseText } from '../../ops/status/concerns.ts'
+import type { HandlerStatus } from '../../ops/status/failures.ts'
+import type { InternalStatus } from '../../ops/status/status.ts'
+import { selectsHandler } from '../../ops/system.ts'
+import { earliest, type RankedLine } from './banner-line.ts'
+
+/*
+ * Which lines of the status banner report failing and paused handlers?
+ *
+ *   1. One for each error. Handlers that fail with the same error probably share a cause, such as a service outage.
+ *   2. One for each handler whose failed events wait for its rate limit.
+ *   3. One for all pauses with the same operator and reason.
+ *
+ * A handler's unfinished events have two parts. Its *letters* are its dead letters, and the events that are parked
+ * behind them. Its *retries* are its retrying and waiting events. Both normally stand in one line, except:
+ *
+ *   - If an operator has paused the handler, its retries stand in the line of that pause.
+ *   - If the two parts have different errors, each stands in the line of its own error.
+ */
+
+type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned'>
+type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
+
+/** What one handler adds to the line of an error. All fields describe only the `part` of its events. */
+type Entry = Counts &
+  Pick<HandlerStatus, 'name' | 'overdue' | 'since' | 'failure' | 'example'> & {
+    readonly part: 'letters' | 'retries' | 'both'
+  }
+
+const NAMED_HOLDS = 5
+
+export function handlerLines(status: Status): readonly RankedLine[] {
+  const entries = status.handlers.flatMap((handler) => entriesOf(handler, status.pauses))
+  // An entry whose error is unknown gets a line of its own.
+  const byError = Map.groupBy(entries, ({ name, failure }) => failureKind(failure) || name)
+
+  return [
+    ...Array.from(byError.values(), (same) => errorLine(same, status)),
+    ...rateLimitLines(status),
+    ...pauseLines(status),
+  ]
+}
+
+/** If a handler has both parts, `ofDead` describes its letters, and its `failure` and `since` describe its retries. */
+function entriesOf(handler: HandlerStatus, pauses: readonly PauseState[]): readonly Entry[] {
+  const { name, failure, since, ofDead } = handler
+  if (isPausedByOperator(name, pauses)) return countLetters(handler) > 0 ? [lettersEntry(handler)] : []
+
+  const hasTwoErrors = ofDead !== undefined && failureKind(ofDead.failure) !== failureKind(failure)
+  if (hasTwoErrors) return [lettersEntry(handler), { ...handler, dead: 0, parked: 0, part: 'retries' }]
+  return [{ ...handler, since: Math.min(since, ofDead?.since ?? since), part: 'both' }]
+}
+
+function lettersEntry(handler: HandlerStatus): Entry {
+  const letters: Entry = { ...handler, retrying: 0, waiting: 0, overdue: 0, part: 'letters' }
+  if (handler.ofDead !== undefined) return { ...letters, ...handler.ofDead }
+  // If there are retries, `failure` is their error, and that of the letters is unknown.
+  return countRetries(handler) > 0 ? { ...letters, failure: '' } : letters
+}
+
+/** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
+function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): RankedLine {
+  const withLetters = entries.filter(({ part }) => part !== 'retries')
+  const withRetries = entries.filter(({ part }) => part !== 'letters')
+  const held = holds.filter(({ handler }) => withLetters.some(({ name }) => name === handler))
+  const selfPauses = pauses.filter((pause) => isSelfPause(pause, withRetries))
+
+  const isDead = entries.some((entry) => countLetters(entry) > 0)
+  // A young failure may still resolve itself.
+  const isYoung = !isDead && selfPauses.length === 0 && entries.every(({ overdue }) => overdue === 0)
+
+  const [first] = entries
+  const who = entries.length > 2 ? pluralize(entries.length, 'handler') : entries.map(({ name }) => name).join(' and ')
+  const heldGroups = held.length > 0 ? `, ${pluralize(held.length, 'held group')}` : ''
+  return {
+    rank: rankOfError({ isHeld: held.length > 0, isDead, isYoung }),
+    events: sum(entries.map((entry) => countRetries(entry) + countLetters(entry))),
+    delays: entries.filter((entry) => countRetries(entry) > 0).map(({ name }) => name),
+    mood: isYoung ? 'warning' : 'bad',
+    text: `${who}: ${countsText(entries)}${heldGroups}`,
+    ...(first?.failure && { failure: { text: first.failure, example: first.example } }),
+    details: [
+      ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText([entry])}`) : []),
+      ...selfPauses.map((pause) => pauseText(pause, at)),
+      ...held.slice(0, NAMED_HOLDS).map(holdText),
+    ],
+    next: { screen: isDead ? '/dead-letters' : '/retries' },
+    ...earliest([...entries, ...held]),
+  }
+}
+
+function rankOfError(failure: Record<'isHeld' | 'isDead' | 'isYoung', boolean>): RankedLine['rank'] {
+  if (failure.isHeld) return 'held'
+  if (failure.isDead) return 'dead'
+  return failure.isYoung ? 'young' : 'retrying'
+}
+
+/** Rule 2. It is only a warning, unless most of the handler's recent calls have failed, and it is not paused. */
+function rateLimitLines({ planned = [], pauses }: Status): readonly RankedLine[] {
+  return planned.flatMap(({ name, failed }): readonly RankedLine[] => {
+    if (failed === undefined) return []
+
+    const { count: events, failure: text, example, since } = failed
+    const isBad = failed.isMost && !pauses.some((pause) => selectsHandler(pause.name, name))
+    return [
+      {
+        rank: isBad ? 'retrying' : 'young',
+        events,
+        mood: isBad ? 'bad' : 'warning',
+        text: `${name}: ${events.toLocaleString('en')} failed, and waiting for the rate limit`,
+        failure: { text, example },
+        since,
+        details: [],
+        next: { screen: '/retries' },
+      },
+    ]
+  })
+}
+
+/** Rule 3. */
+function pauseLines(status: Status): readonly RankedLine[] {
+  const { pauses, handlers } = status
+  const isInErrorLine = (pause: PauseState): boolean =>
+    isSelfPause(pause, handlers) && !isPausedByOperator(pause.name, pauses)
+
+  const remaining = pauses.filter((pause) => !isInErrorLine(pause))
+  return Array.from(Map.groupBy(remaining, whoAndWhy), ([pausedBy, same]) => pauseLine(pausedBy, same, status))
+}
+
+function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handlers }: Status): RankedLine {
+  const texts = pauses.map((pause) => pauseText(pause, at))
+  const retries = handlers
+    .filter((handler) => countRetries(handler) > 0 && pauses.some(({ name }) => selectsHandler(name, handler.name)))
+    .map(({ name, retrying, waiting, failure }) => {
+      const counts = countsText([{ retrying, waiting, dead: 0, parked: 0 }])
+      return `${name}: ${counts}${inBrackets(failure)}`
+    })
+
+  const areSeveral = pauses.length > 1
+  return {
+    rank: 'paused',
+    delays: pauses.map(({ name }) => name),
+    mood: 'bad',
+    text: areSeveral ? `${pauses.length} handlers or consumers are paused by ${pausedBy}` : texts.join(),
+    details: areSeveral ? [...texts, ...retries] : retries,
+    next: { screen: '/retries' },
+    ...earliest(pauses.flatMap(({ operator }) => operator ?? [])),
+  }
+}
+
+function isPausedByOperator(handler: string, pauses: readonly PauseState[]): boolean {
+  return pauses.some((pause) => pause.operator !== undefined && selectsHandler(pause.name, handler))
+}
+
+/** Whether one of these handlers has set the pause itself, in reaction to a failure. */
+function isSelfPause(pause: PauseState, handlers: readonly { readonly name: string }[]): boolean {
+  return pause.operator === undefined && handlers.some(({ name }) => name === pause.name)
+}
+
+function whoAndWhy({ operator, reason }: PauseState): string {
+  return operator === undefined ? `themselves${inBrackets(reason)}` : `${operator.by}${inBrackets(operator.reason)}`
+}
+
+/** Such as `2 dead, 1,200 retrying`. */
+function countsText(all: readonly Counts[]): string {
+  return (['dead', 'parked', 'retrying', 'waiting'] as const)
+    .map((state) => ({ state, events: sum(all.map((counts) => counts[state])) }))
+    .filter(({ events }) => events > 0)
+    .map(({ state, events }) => `${events.toLocaleString('en')} ${state}`)
+    .join(', ')
+}
+
+const inBrackets = (text: string | undefined): string => (text ? ` (${text})` : '')
+const countLetters = ({ dead, parked }: Counts): number => dead + parked
+const countRetries = ({ retrying, waiting }: Counts): number => retrying + waiting
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
