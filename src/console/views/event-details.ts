@@ -1,9 +1,16 @@
 import { omitUndefined } from '../../base/members.ts'
+import type { ChainEvent } from '../../ops/find/chain.ts'
 import { type EventRef, readEventById } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
-import { NO_TOTALS, notSentText, readInternalEventView, showEvent } from '../../ops/show/show-event.ts'
+import {
+  type InternalEventView,
+  NO_TOTALS,
+  notSentText,
+  readInternalEventView,
+  showEvent,
+} from '../../ops/show/show-event.ts'
 import { readTotals } from '../../ops/show/totals.ts'
 import { discardMark } from '../../ops/state-names.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
@@ -16,70 +23,140 @@ import type { ApiResponses, DevTools, EventDetails } from './api.ts'
 import { ownSteps, timelineEventOf } from './timeline-event.ts'
 import { readWholeChain } from './whole-chain.ts'
 
-type Query = Readonly<Record<string, string | undefined>>
+/*
+ * What does the console's screen for one event show? Everything that the command `show` reads (the *view*), plus a
+ * timeline of related events, which are the event's causes and effects. The timeline has three forms:
+ *
+ *   when                    the timeline has                         the response also has
+ *   no related events       only the event                           nothing
+ *   by default              one page of the related events           `chain`, for paging
+ *   with `?fold=yes`        the event, its causes, and rare types    `summary`, which counts the rest
+ */
 
 /**
- * Reads an event, with a timeline of the events that caused it and of its follow-up events. By default the timeline is
- * paginated with `?page=`. With `?fold=yes` it covers all related events at once, and collapses frequent event types
- * into counts. Returns undefined if the event is not found.
+ * The parameters of the URL:
+ * - the event: `id`, or `source` with `key` and `exact`, or `source` with `group` and `sequence`
+ * - `scan`: allows scanning large tables to find it
+ * - `data=yes`: includes its body
+ * - `page` or `fold=yes`: the form of the timeline
  */
+type Query = Readonly<Record<string, string | undefined>>
+
+type Related = {
+  readonly events: readonly ChainEvent[]
+  /** Whether some are missing from `events`, because they are on a later page, or only counted. */
+  readonly hasMore: boolean
+  readonly responseFields: Pick<EventDetails, 'chain' | 'summary'>
+}
+
+/** Returns undefined if the event is not found. */
 export async function readEventDetails(
   system: CheckedSystem,
   query: Query,
   dev: DevTools | undefined,
   findFunction?: FindFunction,
 ): Promise<EventDetails | undefined> {
-  const search =
-    query['scan'] === undefined ? { onEstimate: isSmallTable } : { onEstimate: () => true, scanLedgers: true }
+  const search = searchOptionsOf(query)
+  const ref = await refOf(system, query, search)
   const isFolded = query['fold'] === 'yes'
-  const shown = {
-    data: query['data'] === 'yes',
-    ...(isFolded ? { pageSize: 1 } : { page: Number(query['page'] ?? 1) }),
-  }
-  const view = await readInternalEventView(
-    system,
-    await refOf(system, query, search),
-    { ...search, ...shown },
-    findFunction,
-  )
+  // A folded timeline reads the related events itself. It only needs the view to say whether there are any.
+  const paging = isFolded ? { pageSize: 1 } : { page: Number(query['page'] ?? 1) }
+  const options = { ...search, data: query['data'] === 'yes', ...paging }
+  const view = await readInternalEventView(system, ref, options, findFunction)
   if (view === undefined) return undefined
 
-  const { chain, notes: all = [], ...facts } = view
-  // `dev` shows the output of a crashed run in the timeline, and has no logs on AWS.
-  const notes = all.filter(({ shell }) => dev === undefined || shell === undefined)
-  const { id, event, row, handlers, pauses = [] } = facts
+  const related = isFolded && view.chain !== undefined ? await readFolded(system, view, dev) : relatedInView(view)
 
-  const whole =
-    chain && isFolded ? await readWholeChain(system, await readEventById(system, id, event), dev) : undefined
-  const alone = {
+  // The response has its own forms of `chain` and `notes`. It passes the view's other fields on.
+  const { chain: _, notes: __, ...facts } = view
+  return {
+    ...facts,
+    ...related.responseFields,
+    runs: dev?.runs(view.id) ?? [],
+    timeline: timelineOf(related.events, facts, dev),
+    isFanOut: isFanOut(view, related),
+    ...notesOf(system, view, dev),
+    ...(dev && { unchecked: view.unchecked ?? [] }),
+  }
+}
+
+function searchOptionsOf(query: Query): SearchOptions {
+  return query['scan'] === undefined ? { onEstimate: isSmallTable } : { onEstimate: () => true, scanLedgers: true }
+}
+
+async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {
+  const { id = '', source, key = '', exact, group, sequence } = query
+  if (source === undefined) return { id: oneId(await resolveIds(system, [id], search)) }
+  if (group === undefined) return { source, key, exact: exact !== undefined }
+  return { source, group, sequence: Number(sequence) }
+}
+
+async function readFolded(system: CheckedSystem, view: InternalEventView, dev: DevTools | undefined): Promise<Related> {
+  const event = await readEventById(system, view.id, view.event)
+  const { events, summary } = await readWholeChain(system, event, dev)
+  return { events, hasMore: summary.kinds.length > 0, responseFields: { summary } }
+}
+
+/** The view has a `chain` only if there are related events. */
+function relatedInView(view: InternalEventView): Related {
+  const { chain } = view
+  if (chain === undefined) return { events: [asChainEvent(view)], hasMore: false, responseFields: {} }
+  return { events: chain.events, hasMore: chain.more, responseFields: { chain } }
+}
+
+function asChainEvent({ id, event, row, handlers, owedBy, skippedBy }: InternalEventView): ChainEvent {
+  return {
     id,
     depth: 0,
     handlers,
-    owedBy: view.owedBy,
-    ...omitUndefined({ skippedBy: view.skippedBy }),
+    owedBy,
+    ...omitUndefined({ skippedBy }),
     ...namesOf(event ?? row),
     ...omitUndefined({ state: row?.state, created: row?.created }),
     ...discardMark(row),
-    ...(row?.forgotten !== undefined && { forgotten: true as const }),
+    ...(row?.forgotten !== undefined && { forgotten: true }),
   }
-  const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
-    one.id === id ? timelineEventOf({ ...one, handlers }, ownSteps(facts), dev) : timelineEventOf(one, [], dev),
-  )
+}
 
-  const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
+/**
+ * The view knows more about the requested event than about the others. So that event gets the view's handlers, and the
+ * steps that belong to none of them, such as a redrive of its outbox row.
+ */
+function timelineOf(
+  events: readonly ChainEvent[],
+  view: Omit<InternalEventView, 'notes'>,
+  dev: DevTools | undefined,
+): EventDetails['timeline'] {
+  return events.map((event) =>
+    event.id === view.id
+      ? timelineEventOf({ ...event, handlers: view.handlers }, ownSteps(view), dev)
+      : timelineEventOf(event, [], dev),
+  )
+}
+
+/** Whether a handler works in pages, or has written effects that the timeline may not show in full. */
+function isFanOut({ handlers }: InternalEventView, { hasMore }: Related): boolean {
+  const worksInPages = handlers.some(({ paged }) => paged !== undefined)
+  const hasEffects = handlers.some(({ wrote = [] }) => wrote.length > 0)
+  return worksInPages || (hasEffects && hasMore)
+}
+
+function notesOf(
+  { clock }: CheckedSystem,
+  view: InternalEventView,
+  dev: DevTools | undefined,
+): Pick<EventDetails, 'notes' | 'logCommands'> {
+  const { pauses = [], notes = [] } = view
+  // A note's `shell` command prints the logs of a crash. `dev` has no logs on AWS, and shows that output in the timeline.
+  const kept = dev === undefined ? notes : notes.filter(({ shell }) => shell === undefined)
+
   return {
-    ...facts,
-    ...(whole === undefined ? omitUndefined({ chain }) : { summary: whole.summary }),
-    runs: dev?.runs(id) ?? [],
-    timeline,
-    isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
     notes: [
       notSentText(view) ?? [],
-      pauses.map((one) => `${pauseText(one, system.clock.now())}.`),
-      notes.map(({ text }) => text),
+      pauses.map((pause) => `${pauseText(pause, clock.now())}.`),
+      kept.map(({ text }) => text),
     ].flat(),
-    logCommands: notes.flatMap(({ shell }) => shell ?? []),
-    ...(dev && { unchecked: view.unchecked ?? [] }),
+    logCommands: kept.flatMap(({ shell }) => shell ?? []),
   }
 }
 
@@ -100,13 +177,4 @@ export async function readEffectTotals(
   const unchecked: SkippedChecks = new Set()
   const totals = await ifAllowed(readTotals(system, event, counting), NO_TOTALS, unchecked)
   return omitUndefined({ totals, unchecked: undefinedIfEmpty(unchecked) })
-}
-
-async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {
-  const { id = '', source, key = '', exact, group, sequence } = query
-  if (source !== undefined)
-    return group === undefined
-      ? { source, key, exact: exact !== undefined }
-      : { source, group, sequence: Number(sequence) }
-  return { id: oneId(await resolveIds(system, [id], search)) }
 }
