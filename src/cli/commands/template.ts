@@ -20,8 +20,9 @@ import { describeMissingCode, withLocalCode } from '../template/local-code.ts'
 import { withoutFunction } from '../template/own-functions.ts'
 import { readConsumers } from '../template/read-consumers.ts'
 import { checkAgainstConsumers, readRoutes } from '../template/read-routes.ts'
-import { archiveOf, repeatConsumer } from '../template/repeat-consumer.ts'
+import { repeatConsumer } from '../template/repeat-consumer.ts'
 import { runEdit } from '../template/run-edit.ts'
+import { archiveOf } from '../template/sender-routes.ts'
 import { zip, zipFunction } from '../template/zip.ts'
 
 type Options = {
