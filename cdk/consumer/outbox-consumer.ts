@@ -36,6 +36,7 @@ import { usesStackOf } from '../stacks.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
 import { refuseTokens } from '../tokens.ts'
+import { checkMove } from './check-move.ts'
 import {
   checkManagedInstances,
   registerConsumer,
@@ -46,7 +47,7 @@ import {
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
 import { reportInvocations } from './invocations.ts'
-import { checkMove, listedName } from './namesakes.ts'
+import { listedName } from './namesakes.ts'
 import { reportConsumerGaps } from './report-gaps.ts'
 import { warnOfRejectedRules } from './rule-targets.ts'
 
