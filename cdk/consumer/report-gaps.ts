@@ -9,8 +9,16 @@ import { lacksTimeout, outboxTableOf } from './consumer-function.ts'
 import { type Consumer as NamedConsumer, namesOfTable, withNamesakes } from './namesakes.ts'
 
 /*
- * Reports misconfigurations that would otherwise show only after deployment, using `findGaps`. This runs at synthesis,
- * after all routes and grants have been added.
+ * A *gap* is a misconfiguration that would otherwise show only after deployment. `findGaps` has the checks, and knows
+ * nothing of the CDK. This file describes the app's constructs to it as plain facts (`KnownConsumer`), and adds each gap
+ * to its consumer's construct as an annotation. `findGaps` skips a check whose facts are missing, so two calls can
+ * share the work:
+ *
+ *   once for each   the facts are about                             a typical gap
+ *   consumer        its function, and the ledgers of its peers      no timeout; one rate limit in two ledgers
+ *   outbox          its routes, and who may write to it             an emitted event type that matches no route
+ *
+ * Both run at synthesis, after all routes and grants have been added. `all` is every consumer of the app.
  */
 
 type Consumer = NamedConsumer & { readonly handler: IFunction; readonly ownParts?: OwnParts }
@@ -22,86 +30,99 @@ export function markEmitsNoEvents(consumer: Construct): void {
   consumer.node.addMetadata(DENIED, true)
 }
 
-/**
- * Adds CDK annotations for misconfigurations of a consumer's function or ledger table, such as a missing grant or
- * timeout. `all` lists every consumer in the app.
- */
+/** Reports the gaps of one consumer's function and ledger table. */
 export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[]): void {
-  const peers = peersOf(consumer, all)
-  const isGranted = outboxTableOf(consumer.handler) !== undefined
-  const isDenied = consumer.node.metadata.some(({ type }) => type === DENIED)
-  const denyingProp = isDenied ? 'emitsEvents' : 'outbox'
-  const own: Partial<KnownConsumer> = {
-    ...consumer.ownParts,
-    isGranted,
-    deniedBy: isGranted ? undefined : denyingProp,
-    lacksTimeout: lacksTimeout(consumer.handler),
-  }
+  const facts = new Map<Consumer, KnownConsumer>()
+  for (const [peer, ledger] of labelLedgers(peersOf(consumer, all), all))
+    facts.set(peer, { ...basicFacts(peer), ledger, ...(peer === consumer && functionFacts(consumer)) })
 
-  const tables = peers.map((peer) => withNamesakes(peer, all).flatMap(({ ledgerTable }) => namesOfTable(ledgerTable)))
-  const firstWithSameLedger = (n: number): number =>
-    tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))
-  const consumers = peers.map((peer, n) => ({
-    ...toKnownConsumer(peer),
-    ledger: String(firstWithSameLedger(n)),
-    ...(peer === consumer && own),
-  }))
-
-  annotate(consumer, findGaps({ tool: 'cdk', consumers }), consumers[peers.indexOf(consumer)])
+  const gaps = findGaps({ tool: 'cdk', consumers: [...facts.values()] })
+  annotate(consumer, gapsAbout(facts.get(consumer), gaps))
 }
 
-/**
- * Adds CDK annotations for misconfigured routes, such as an emitted event type that matches no route. `all` lists every
- * consumer in the app.
- */
+/** Reports the gaps between one outbox's routes and the consumers. */
 export function reportRouteGaps<Routed extends Consumer>(
   { tableName }: ITable,
   routes: readonly RouteFilter[],
   all: readonly Routed[],
   routesTo: (consumer: Routed) => readonly RouteFilter[],
 ): void {
-  const consumers = all.map(
-    (consumer): KnownConsumer => ({
-      ...toKnownConsumer(consumer),
+  const facts = new Map<Consumer, KnownConsumer>()
+  for (const consumer of all)
+    facts.set(consumer, {
+      ...basicFacts(consumer),
       ownOutbox: consumer.ownParts?.ownOutbox === true,
       isGranted: outboxTableOf(consumer.handler) === tableName,
       routes: routesTo(consumer),
-    }),
-  )
+    })
 
-  // An unresolved token could resolve to any event type, so treat a route with such a `type` as matching all events.
-  const taking = routes.map((route) =>
-    Token.isUnresolved(route.type) || [route.type].flat().some(Token.isUnresolved) ? {} : route,
-  )
-
-  const gaps = findGaps({ tool: 'cdk', consumers, routes: taking })
-  for (const [n, consumer] of all.entries()) annotate(consumer, gaps, consumers[n])
+  const gaps = findGaps({ tool: 'cdk', consumers: [...facts.values()], routes: routes.map(widenIfUnresolved) })
+  for (const consumer of all) annotate(consumer, gapsAbout(facts.get(consumer), gaps))
 }
 
-function toKnownConsumer({ consumerName, node, outline }: Consumer): KnownConsumer {
+function basicFacts({ consumerName, node, outline }: Consumer): KnownConsumer {
   return { name: consumerName ?? node.id, outline }
 }
 
-/**
- * Returns the consumers that are deployed together with `consumer`: normally all consumers in its CDK stage. If a
- * consumer name occurs twice in the stage, other than among namesakes, we assume that each stack is its own
- * environment, such as dev and prod, and return only the consumers in the same stack.
- */
-function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consumer[] {
-  const inStage = all.filter((one) => Stage.of(one) === Stage.of(consumer))
-  const names = inStage
-    .filter((one) => withNamesakes(one, all)[0] === one)
-    .flatMap(({ outline }) => outline?.name ?? [])
-  const stackOf = (one: Construct): Stack => topLevelStack(Stack.of(one))
-  return new Set(names).size === names.length ? inStage : inStage.filter((one) => stackOf(one) === stackOf(consumer))
+function functionFacts({ handler, ownParts, node }: Consumer): Partial<KnownConsumer> {
+  const isGranted = outboxTableOf(handler) !== undefined
+  // If the function may not write events, the message names the prop to change.
+  const emitsNoEvents = node.metadata.some(({ type }) => type === DENIED)
+  const denyingProp = emitsNoEvents ? 'emitsEvents' : 'outbox'
+  return { ...ownParts, isGranted, deniedBy: isGranted ? undefined : denyingProp, lacksTimeout: lacksTimeout(handler) }
+}
+
+/** An unresolved token could resolve to any event type, so a route with such a `type` counts as matching all events. */
+function widenIfUnresolved(route: RouteFilter): RouteFilter {
+  const hasToken = Token.isUnresolved(route.type) || [route.type].flat().some(Token.isUnresolved)
+  return hasToken ? {} : route
 }
 
 /**
- * Adds a CDK annotation for each misconfiguration in `gaps` that concerns the consumer `own`. Warnings fail `cdk synth
- * --strict`, but info messages do not.
+ * Returns the consumers that are deployed together with `consumer`, including itself: normally all in its CDK stage.
+ * But if a name occurs twice there, other than among namesakes, we assume that each stack is its own environment, such
+ * as dev and prod.
  */
-function annotate(scope: Construct, gaps: readonly Gap[], own: KnownConsumer | undefined): void {
-  for (const { id, level, text } of gaps.filter(({ consumer }) => consumer === own)) {
+function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consumer[] {
+  const inStage = all.filter((one) => Stage.of(one) === Stage.of(consumer))
+  const withoutLaterNamesakes = inStage.filter((one) => withNamesakes(one, all)[0] === one)
+  const names = withoutLaterNamesakes.flatMap(({ outline }) => outline?.name ?? [])
+  const areNamesUnique = new Set(names).size === names.length
+  if (areNamesUnique) return inStage
+
+  const stackOf = (one: Construct): Stack => topLevelStack(Stack.of(one))
+  return inStage.filter((one) => stackOf(one) === stackOf(consumer))
+}
+
+/**
+ * Gives each peer a label that is equal for peers with the same ledger: the path of the first peer that uses it.
+ *
+ * A table has no single identifier at synthesis, because one consumer may create it and another import it by name. So
+ * two peers have the same ledger if they know it by a common name or ARN. Namesakes have one ledger by definition, so
+ * their names for it count too.
+ */
+function labelLedgers(peers: readonly Consumer[], all: readonly Consumer[]): ReadonlyMap<Consumer, string> {
+  const users = peers.map((peer) => ({
+    peer,
+    tableNames: withNamesakes(peer, all).flatMap(({ ledgerTable }) => namesOfTable(ledgerTable)),
+  }))
+
+  const labels = new Map<Consumer, string>()
+  for (const { peer, tableNames } of users) {
+    const first = users.find((other) => other.tableNames.some((name) => tableNames.includes(name)))
+    labels.set(peer, (first?.peer ?? peer).node.path)
+  }
+  return labels
+}
+
+/** A gap names its consumer by the same object of facts that `findGaps` was given. */
+function gapsAbout(facts: KnownConsumer | undefined, gaps: readonly Gap[]): readonly Gap[] {
+  return gaps.filter(({ consumer }) => consumer === facts)
+}
+
+/** Warnings fail `cdk synth --strict`, but info messages do not. */
+function annotate(scope: Construct, gaps: readonly Gap[]): void {
+  for (const { id, level, text } of gaps) {
     if (level === 'info') Annotations.of(scope).addInfo(text)
     else Annotations.of(scope).addWarningV2(`dynamodb-outbox:${id}`, text)
   }
