@@ -1,7 +1,8 @@
 import { Names, Stack } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
-import { type IGrantable, type IRole, ManagedPolicy, Policy, type PolicyStatement } from 'aws-cdk-lib/aws-iam'
+import { type IRole, ManagedPolicy, Policy } from 'aws-cdk-lib/aws-iam'
 import type { Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
+import type { Construct } from 'constructs'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
 import { isCrossEnvironment } from '../destinations/routes.ts'
@@ -10,85 +11,131 @@ import { INLINE_LIMITS, MANAGED_CHARACTERS, MAX_MANAGED } from '../operator-poli
 import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
 import { usesStackOf } from '../stacks.ts'
 
+/*
+ * The verifier must read every consumer's ledger table. Which policy of its role gets each grant? Two things decide:
+ *
+ * - IAM limits the total size of a role's inline policies. Grants that no longer fit go into managed policies.
+ * - A consumer is *dependent* if its stack depends on the verifier's. Its grant must then be in its own stack, because
+ *   a reference to its table from the verifier's stack would be a circular dependency.
+ *
+ *   consumer     the grant fits inline                  it does not fit
+ *   dependent    a new inline policy in its own stack   a managed policy in its own stack
+ *   any other    the role's default policy              a managed policy in the verifier's stack
+ */
+
 /**
  * How many characters of the verifier role's inline policy quota to leave unused. A deployment can briefly need more
  * than its end state: one stack may add an inline policy to the role before another stack has removed its old one.
  */
 const SPARE_CHARACTERS = 600
 
-/**
- * Returns a function that lets the verifier read the consumers' ledger tables. The grants use inline policies up to
- * IAM's size limit, and then managed policies. If a consumer's stack depends on the outbox's stack, the policy is
- * created in the consumer's stack, to avoid a circular dependency.
- */
+type Grants = {
+  readonly verifier: LambdaFunction
+  readonly role: IRole
+  readonly outboxTable: ITable
+  /** The consumers that already have their grant. */
+  readonly granted: Set<OutboxConsumer>
+  /** The managed policy that each stack is currently filling. */
+  readonly newestPolicies: Map<Stack, ManagedPolicy>
+}
+
+/** Returns a function that lets the verifier read the consumers' ledger tables. It can be called again with more. */
 export function createLedgerGrants(
   verifier: LambdaFunction,
   outboxTable: ITable,
 ): (consumers: readonly OutboxConsumer[]) => void {
   const role = verifier.role as IRole
-  const suffix = verifier.node.addr.slice(-8)
-  const granted = new Set<OutboxConsumer>()
-  const newest = new Map<Stack, ManagedPolicy>()
+  const grants: Grants = { verifier, role, outboxTable, granted: new Set(), newestPolicies: new Map() }
+  return (consumers) => grantAll(grants, consumers)
+}
 
-  /**
-   * Grants read access to a ledger table and its index in a single statement, to save space: all consumers share the
-   * policy size limit of the verifier's role.
-   */
-  const grant = ({ ledgerTable: { tableArn, encryptionKey } }: OutboxConsumer, grantee: IGrantable): void => {
-    grantActions(grantee, ACTIONS.verifyLedger, tableArn, `${tableArn}/index/${LEDGER_TABLE.index?.name}`)
-    if (encryptionKey !== outboxTable.encryptionKey) encryptionKey?.grant(grantee, ...ACTIONS.receiveKey)
+function grantAll(grants: Grants, consumers: readonly OutboxConsumer[]): void {
+  const { verifier, granted } = grants
+  // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
+  // of its own account and Region, so it would never find them.
+  const open = consumers.filter((one) => !granted.has(one) && !isCrossEnvironment(one.queue, Stack.of(verifier)))
+
+  // IAM also limits the number of a role's managed policies. So dependent consumers get the inline space first: each
+  // of their stacks would need its own managed policy, but the other consumers can share one.
+  const dependent = open.filter((one) => usesStackOf(one, verifier))
+  const others = open.filter((one) => !dependent.includes(one))
+
+  for (const consumer of [...dependent, ...others]) {
+    granted.add(consumer)
+    if (usesStackOf(consumer, verifier)) grantInConsumerStack(grants, consumer)
+    else grantInVerifierStack(grants, consumer)
   }
+}
 
-  const managedPolicy = (consumer: OutboxConsumer, isApart: boolean, added: readonly PolicyStatement[]) => {
-    const stack = Stack.of(isApart ? consumer : verifier)
-    const earlier = newest.get(stack)
-    if (earlier && policyLength(earlier, [...statementsOf(earlier.document), ...added]) <= MANAGED_CHARACTERS)
-      return earlier
+function grantInConsumerStack(grants: Grants, consumer: OutboxConsumer): void {
+  const { verifier, role, outboxTable } = grants
+  const { tableArn, encryptionKey } = consumer.ledgerTable
+  const draft = createDraft(consumer, verifier)
+  // One statement covers both the table and its index, to save space.
+  grantActions(draft, ACTIONS.verifyLedger, tableArn, `${tableArn}/index/${LEDGER_TABLE.index?.name}`)
+  if (encryptionKey !== outboxTable.encryptionKey) encryptionKey?.grant(draft, ...ACTIONS.receiveKey)
 
+  if (fitsInline(draft, role)) {
+    role.attachInlinePolicy(draft)
+  } else {
+    consumer.node.tryRemoveChild(draft.node.id)
+    addToManagedPolicy(grants, draft, { scope: consumer, idSuffix: suffixOf(verifier) })
+  }
+}
+
+function grantInVerifierStack(grants: Grants, consumer: OutboxConsumer): void {
+  const { verifier, role } = grants
+  const draft = createDraft(consumer, verifier)
+  consumer.grantVerify(draft)
+  const fits = fitsInline(draft, role)
+  consumer.node.tryRemoveChild(draft.node.id)
+
+  if (fits) {
+    consumer.grantVerify(verifier)
+  } else {
     // Do not make the policy a child construct of the verifier's Lambda function. The verifier's schedule depends on
     // that function and all its children, so it would also wait for the consumer's ledger table to be deployed.
-    const scope = isApart ? consumer : (verifier.node.scope ?? stack)
-    const id = isApart ? suffix : consumer.node.addr.slice(-8)
-    const policy = new ManagedPolicy(scope, `VerifierLedgers${id}`, { roles: [role] })
-    newest.set(stack, policy)
-    return policy
+    const scope = verifier.node.scope ?? Stack.of(verifier)
+    addToManagedPolicy(grants, draft, { scope, idSuffix: suffixOf(consumer) })
   }
+}
 
-  const add = (consumer: OutboxConsumer): void => {
-    const isApart = usesStackOf(consumer, verifier)
-    // Set an explicit policy name. The CDK's default is unique only within one stack, but several stacks attach
-    // policies to this role.
-    const policyName = Names.uniqueResourceName(consumer, { maxLength: 100 }) + suffix
-    const policy = new Policy(consumer, `Verifier${suffix}`, { policyName })
-    if (isApart) grant(consumer, policy)
-    else consumer.grantVerify(policy)
+/**
+ * Creates a policy that is not attached to the role. The CDK builds a grant's statements only while it adds them to a
+ * policy, so each grant is first made to such a draft, where it can be measured.
+ */
+function createDraft(consumer: OutboxConsumer, verifier: LambdaFunction): Policy {
+  const suffix = suffixOf(verifier)
+  // The CDK's default policy name is unique only within one stack, but several stacks attach policies to this role.
+  const policyName = Names.uniqueResourceName(consumer, { maxLength: 100 }) + suffix
+  return new Policy(consumer, `Verifier${suffix}`, { policyName })
+}
 
-    const statements = statementsOf(policy.document)
-    const { inline, managed } = policyUse(role)
-    const room = INLINE_LIMITS.role - inline - (managed < MAX_MANAGED ? SPARE_CHARACTERS : 0)
-    const fitsInline = policyLength(policy, statements) <= room
-    if (fitsInline && isApart) {
-      role.attachInlinePolicy(policy)
-      return
-    }
+function fitsInline(draft: Policy, role: IRole): boolean {
+  const { inline, managed } = policyUse(role)
+  // If the role can take no more managed policies, the spare characters are needed too.
+  const spare = managed < MAX_MANAGED ? SPARE_CHARACTERS : 0
+  return policyLength(draft, statementsOf(draft.document)) <= INLINE_LIMITS.role - inline - spare
+}
 
-    consumer.node.tryRemoveChild(policy.node.id)
-    if (fitsInline) consumer.grantVerify(verifier)
-    else managedPolicy(consumer, isApart, statements).addStatements(...statements)
-  }
+/** Copies the draft's statements to the newest managed policy in the stack of `scope`, or to a new one if that is full. */
+function addToManagedPolicy(
+  { role, newestPolicies }: Grants,
+  draft: Policy,
+  { scope, idSuffix }: { readonly scope: Construct; readonly idSuffix: string },
+): void {
+  const stack = Stack.of(scope)
+  const statements = statementsOf(draft.document)
+  const newest = newestPolicies.get(stack)
+  const hasRoom =
+    newest && policyLength(newest, [...statementsOf(newest.document), ...statements]) <= MANAGED_CHARACTERS
 
-  return (consumers) => {
-    // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
-    // of its own account and Region, so it would never find them.
-    const open = consumers.filter((one) => !granted.has(one) && !isCrossEnvironment(one.queue, Stack.of(verifier)))
+  const policy = hasRoom ? newest : new ManagedPolicy(scope, `VerifierLedgers${idSuffix}`, { roles: [role] })
+  newestPolicies.set(stack, policy)
+  policy.addStatements(...statements)
+}
 
-    // IAM limits both the size of a role's inline policies and the number of its managed policies. So give the inline
-    // space to consumers in other stacks first: each such stack would need its own managed policy, but the consumers in
-    // the verifier's stack can share one.
-    const rank = (one: OutboxConsumer): number => (usesStackOf(one, verifier) ? 0 : 1)
-    for (const consumer of open.toSorted((a, b) => rank(a) - rank(b))) {
-      granted.add(consumer)
-      add(consumer)
-    }
-  }
+/** Keeps ids unique, because a consumer can have several verifiers, and a verifier several managed policies. */
+function suffixOf({ node }: Construct): string {
+  return node.addr.slice(-8)
 }
