@@ -6,6 +6,15 @@ import { isObject } from '../../src/base/members.ts'
 import { createReplacer, serializableFields } from '../../src/base/serializable.ts'
 import { isError } from '../../src/base/thrown.ts'
 
+/*
+ * What is written for a field of a log call? An error, at any depth, is reduced by `describe`. For everything else, the
+ * first rule that applies decides.
+ *
+ *   1. The field can be serialized, and has no stream or fetch `Request` in it.    as it is
+ *   2. It is circular, but has no request, stream or HTTP headers in it.           Powertools cuts its cycles
+ *   3. Otherwise.                                                                  a bounded copy without credentials
+ */
+
 /** The names under which HTTP clients attach a part of a request or response as text. */
 const BODY =
   /(?:body|payload|headers?|request|response)[-_]?(?:text|string|json|xml|data|content)?$|^_?(?:raw)?_?(?:data|text|json|xml|form|content|raw)$/i
@@ -27,18 +36,17 @@ export class ConsumerLogger extends Logger {
     return super.createAndPopulateLogItem(level, input, extra.map((one) => this.writable(one)) as LogItemExtraInput)
   }
 
-  /**
-   * Treats an HTTP request or response as the default logger does. Powertools would only cut its cycles, and write all
-   * the headers. That is right for the user's own circular objects, so they stay.
-   */
+  /** Applies rule 3 as the default logger does. Powertools would only cut a request's cycles, and write its headers. */
   private writable(fields: unknown): unknown {
     try {
+      // Only a test of rule 1. It throws on a cycle, a stream, a fetch `Request` or a getter that throws.
       JSON.stringify(
         fields,
         createReplacer(() => undefined),
       )
       return fields
     } catch {
+      // `serializableFields` also copies the fields of rule 2, so put their originals back.
       const own = Object.entries(Object(fields)).filter(([, field]) => !mayHaveRequest(field))
       return { ...serializableFields(Object(fields), (error) => this.describe(error, [])), ...Object.fromEntries(own) }
     }
