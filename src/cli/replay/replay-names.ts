@@ -7,7 +7,16 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { consumerPart } from '../../ops/wiring/handler-names.ts'
 import { usageError } from '../io.ts'
 
-/* Tells the arguments of `replay` apart: handlers, event ids, and a source with keys. */
+/*
+ * Tells the arguments of `replay` apart. Those that are not handlers are *names*: either event ids, or a source and its
+ * keys. Their form can be the same, so `readRefs` also looks into the tables. The first rule that applies decides.
+ *
+ *   1. There is only one name, or the first is a UUID or not a valid source.                         ids
+ *   2. Read as a source and keys, they find an outbox row.                                           keys
+ *   3. Some name is a UUID, or the first can be the beginning of one, or is an id in the ledger.     ids
+ *   4. Every name has a slash, like the `source/id` of foreign events: `billing/17 billing/18`.      ids
+ *   5. Otherwise.                                                                                    keys
+ */
 
 type Flags = { readonly handler: readonly string[] } & Readonly<
   Partial<Record<'source' | 'group' | 'from' | 'to', unknown>>
@@ -64,6 +73,7 @@ const PROBED_KEYS = 20
 async function readRefs(system: CheckedSystem, names: readonly string[]): Promise<readonly EventRef[]> {
   const [source = '', ...rest] = names
   const ids = names.map((id) => ({ id }))
+  // A pasted name can be a whole list, and each id in it can have quotes or a label.
   const hasSpelling = (text: string, fits: (id: string) => boolean): boolean =>
     splitIds(text).some((part) => spellingsOf(part).some(fits))
   if (rest.length === 0 || !isName(source, 'source') || hasSpelling(source, isOwnId)) return ids
