@@ -1,6 +1,12 @@
 /*
  * Lets a user's code import a file that is not code, such as a mail template, as esbuild's `text` loader does. Node,
  * tsx and the user's own hooks get each file first, so a file that they can load keeps its meaning.
+ *
+ * A file counts as text if its extension is not that of a module (`mayBeText`), and the usual loaders fail on it:
+ *
+ * - `require`: running it as JavaScript throws one of `NOT_JAVASCRIPT`, and it does not look like CommonJS. The
+ *   extensions in this module's query string are always text.
+ * - `import`: the other hooks find no format for it, or throw one of `NOT_IMPORTABLE`.
  */
 import { readFileSync } from 'node:fs'
 import module, { type LoadHookSync } from 'node:module'
@@ -77,7 +83,8 @@ for (const extension of new URL(import.meta.url).searchParams.getAll('always'))
  */
 const isOnlyResolving = (): boolean => String(new Error().stack).includes('esm/initialize_import_meta')
 
-// A `load` hook changes how Node loads CommonJS, so ours exists only while a file needs it.
+// A `load` hook changes how Node loads CommonJS, so ours exists only from resolving a file until loading it. Node loads
+// a URL only once, so a second hook for a URL in `seen` would never be removed.
 const seen = new Set<string>()
 module.registerHooks?.({
   resolve: (specifier, context, next) => {
@@ -88,6 +95,8 @@ module.registerHooks?.({
     if (isOnlyResolving()) return resolved
 
     seen.add(url)
+    // Node calls the newest hook first, so `nextLoad` runs the hooks of tsx and the user.
+    // Other files that load in the meantime pass through this hook too.
     const hooks = module.registerHooks({
       load: (loading, loadContext, nextLoad) => {
         if (loading !== url) return importOther(loading, loadContext, nextLoad)
