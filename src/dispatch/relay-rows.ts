@@ -6,6 +6,18 @@ import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts
 import type { DestinationProgress } from '../table/transitions.ts'
 import type { DeliveryResult, DispatchRun } from './run.ts'
 
+/*
+ * Which destination gets which row, and when is a row settled?
+ *
+ *   1. A destination that does not accept a row gets no later one. `sendInOrder` adds it to `heldBack`.
+ *   2. A rejection holds it back only until that is stored: by `settleInOrder` as a dead letter, or by `sendAhead` on
+ *      the pending row. Both then take it out of `heldBack`.
+ *   3. Rows settle in order. At the first row that stays pending, `settleInOrder` sets `blocked` for good.
+ *   4. From then on, `sendAhead` serves the destinations that are not held back, but settles no row.
+ *
+ * See "One destination is down" in docs/internals/relay.md.
+ */
+
 /**
  * A row that was read more than this many milliseconds ago is not sent. Another process may have sent it in the
  * meantime, and a second send could arrive after SQS's deduplication window.
@@ -82,6 +94,7 @@ export async function relayRows(
   let open = parsedRows.map((parsed) => openRow(run, sendState, parsed)).filter((row) => row !== undefined)
   const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
 
+  // This repeats only after a dead letter, to send the rows that waited behind it.
   while (open.length > 0 && !sendState.blocked) {
     const sendable = upTo(open, ({ kind }) => kind !== 'sendable')
     await sendToAll(run, sendState, sendable, notAfter)
@@ -135,6 +148,7 @@ async function sendAhead(
       // again, and the destination might then accept it out of order.
       if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
       sendState.heldBack.delete(name)
+      // This adds to the `answers` that both loops have yet to read, so they also meet any further rejection.
       await sendToAll(run, sendState, rows, notAfter)
     }
   }

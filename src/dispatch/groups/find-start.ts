@@ -12,6 +12,20 @@ import {
   readUpward,
 } from './read-group.ts'
 
+/*
+ * Where must sending start, so that the row `sequence` overtakes no earlier one? A group's rows settle in order, so
+ * normally right after the newest settled row.
+ *
+ * One read begins just below `sequence`, or `MAX_INLINE_BACKLOG` further back for the reach `short`. Rows before the
+ * last settled predecessor are dropped, and `first` is the lowest row that is left. The first matching rule applies.
+ *
+ *   1. `short`: the previous row is pending, and its number is not the one just below.    behind
+ *   2. No row was found, or `first` needs no relay.                                       start here
+ *   3. `short`: `first` is an earlier row, and has a predecessor or is too far back.      behind
+ *   4. `first` has no predecessor.                                                        start here
+ *   5. Otherwise.                                                                         `searchBelow` decides
+ */
+
 /**
  * How much of a group a caller takes on, besides the rows that it has asked for.
  *
@@ -62,16 +76,9 @@ export type StartQuery = GroupLimit & {
 export type StartRows = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
 
 /**
- * Finds the row at which to start sending a group, so that the event numbered `sequence` does not overtake an earlier
- * event. A group's rows become relayed or dead in order, so sending starts right after the newest relayed or dead row.
- * Usually one read finds that row.
- *
- * While one destination is down, every new row stays pending, so the search would have to go further and further back.
- * To avoid that, a pending row lists the destinations that are up to date as of that row (attribute `ahead`). Sending
- * to those destinations resumes at that row.
- *
- * Returns `behind` if the reach is `short` and more than a few earlier rows may be pending. Returns undefined if
- * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
+ * Returns the first rows to send. Returns `behind` if the reach is `short` and more than a few earlier rows may be
+ * pending. Returns undefined if the start is too far back, or the deadline has passed. Throws if the table cannot be
+ * read.
  */
 export async function findStart(
   run: DispatchRun,
@@ -85,6 +92,7 @@ export async function findStart(
   const [first] = rows.parsedRows
   if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
+  // Whether the producer saw no row before `first`, so that the group begins with it.
   const isFirst = precedingSequence(first) <= 0
   if (isEarlier && isShort && (!isFirst || first.sequence < sequence - MAX_INLINE_BACKLOG)) return 'behind'
   if (isFirst) return rows
@@ -116,6 +124,14 @@ function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
 
 type LowestPending = Pick<StartRows, 'ahead'> & { readonly lowest: ParsedGroupRow; readonly settled?: ParsedGroupRow }
 
+/**
+ * Reads backward from `first` to a settled row or the beginning of the group. The reach `short` gives up at the first
+ * pending row.
+ *
+ * While one destination is down, every new row stays pending, so that search would get longer and longer. It may
+ * therefore stop early, and return `best`: the row that lists the most destinations as up to date, if there is one.
+ * See "One destination is down" in docs/internals/relay.md.
+ */
 async function searchBelow(
   run: DispatchRun,
   search: StartQuery,
@@ -141,10 +157,7 @@ function countAhead(parsed: ParsedGroupRow | undefined): number {
   return parsed?.ahead?.size ?? 0
 }
 
-/**
- * Returns whether the backward search for a group's oldest pending row can stop early. `seen` is the number of rows
- * read so far. `best` is the row read so far that lists the most destinations as up to date (in its attribute `ahead`).
- */
+/** Whether `searchBelow` can stop early, after it has read `seen` rows. */
 function isFarEnough(
   run: DispatchRun,
   { reach, sequences }: StartQuery,

@@ -13,6 +13,20 @@ import {
   TORN_READ_RETRIES,
 } from './read-group.ts'
 
+/*
+ * How far does one call send a group? `relayGroup` finds the start for the lowest of `sequences`, and `relayUpward`
+ * sends chunks from there. This repeats for the next of `sequences` that has not been reached. These positions matter:
+ *
+ *   wanted        the row for which the start was searched
+ *   group.last    the highest row that may be sent
+ *   reached       the highest row that has been processed. `chunk.below` moves it past rows that were skipped
+ *   chunk.next    the sort key at which the next chunk begins
+ *
+ * `relayUpward` is finished if it reaches `group.last`, if no row follows, or if it has reached `wanted` and a whole
+ * chunk needed no relay. It gives up on the group if `relayRows` says so, the deadline passes, a gap remains after
+ * several reads, or the caller prefers to leave the group to a process that is already sending it.
+ */
+
 /**
  * If a group's row was marked as relayed within this many milliseconds, the process that marked it is probably still
  * sending the group's later rows.
@@ -46,11 +60,8 @@ export type GroupResult = {
 }
 
 /**
- * Sends a group's events in order, starting at its oldest pending row. It reads a few rows at a time, sends them, and
- * marks them as relayed. It stops when no pending row follows, the deadline has passed, or no destination accepts more
- * events.
- *
- * Throws if the table cannot be read. Some events may already have been sent by then.
+ * Sends a group's events in order, starting at its oldest pending row, and marks them as relayed. Throws if the table
+ * cannot be read. Some events may already have been sent by then.
  */
 export async function relayGroup(run: DispatchRun, work: GroupWork): Promise<GroupResult> {
   const { sequences, reach } = work
@@ -86,6 +97,10 @@ export async function waitToReadMore(run: DispatchRun): Promise<boolean> {
   return !run.over()
 }
 
+/**
+ * Returns the state in which sending begins. If `ahead` is set, earlier rows are still pending. So no row may be
+ * marked, and only the destinations in `ahead` get rows.
+ */
 function laneFrom(run: DispatchRun, { ahead }: StartRows, settled: Set<string>): SendState {
   if (ahead === undefined) return createSendState(settled)
   const behind = [...run.destinations.keys()].filter((name) => !ahead.has(name))
