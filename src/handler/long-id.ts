@@ -22,6 +22,9 @@ export async function readByLongId(
   request: ClaimRequest,
 ): Promise<FormerRow | undefined> {
   const long = uniqueId({ source, id })
+  // `request.round` is normally `life` plus a count (`roundFrom`), but the row under the long id counts from 0. A
+  // duplicate would then look like a later round, and run again. So ask as a first delivery, unless the round is the
+  // start time of a replay.
   const decisions = await ledger.look([
     { ...request, id: long, round: request.round - life < MAX_COUNT ? 0 : request.round },
   ])
@@ -29,5 +32,6 @@ export async function readByLongId(
 
   const [decision] = decisions
   if (decision?.status === 'done') return { status: 'done' }
+  // `state.runs` includes the run that a claim would start, so 1 means that the handler has never run under this id.
   return decision?.status === 'free' && decision.state.runs === 1 ? undefined : { status: 'begun', id: long }
 }

@@ -16,6 +16,19 @@ import { warnOfPastTimes } from './past-times.ts'
 import { createCommitSender } from './send-commit.ts'
 import { logSkipped, skippedResult } from './skipped-events.ts'
 
+/*
+ * What have a handler's `ctx.commit` calls achieved, and has the handler noticed each failure?
+ *
+ *   1. `start` rejects a call after the timeout, after the handler has ended, after a successful commit, or during
+ *      another one. Such a call leaves `state` as it is.
+ *   2. Any other call resets `state`, and `run` sets it to that call's outcome.
+ *   3. A failure that the handler never awaited must not end in success. It makes the next commit fail (`checkOthers`),
+ *      and turns the state `open` into `refused` (`end`).
+ *
+ * `answers` are the promises that the handler got. `unanswered` are the commits that may have been written, although
+ * DynamoDB did not confirm it.
+ */
+
 /** The outcome of the `ctx.commit` calls in one handler run. */
 export type CommitState =
   /**
@@ -79,6 +92,7 @@ class CommitPromise extends Promise<CommitResult> {
 
     // Prevent an unhandled rejection from crashing the process if the handler does not await `ctx.commit`.
     answer.catch(() => {})
+    // That `catch` has called `then`, but the handler has not.
     answer.isAwaited = false
     return answer
   }
@@ -115,7 +129,9 @@ export function createCommitContext(
    * commit would otherwise mark the event as handled, and the failed call's writes would be lost unnoticed.
    */
   const checkOthers = async (): Promise<void> => {
+    // Yield once, so that `answers` has this call, and any other that the handler makes before its next `await`.
     await Promise.resolve()
+    // `failure` and `isAwaited` are set in microtasks. Let all of those run first.
     if (answers.length > 1) await nextImmediate()
     const lost = unnoticed()
     if (lost !== undefined) throw lost.error

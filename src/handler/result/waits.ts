@@ -20,19 +20,20 @@ const TURN_RECEIVES = 10
 
 /**
  * Returns the step of the exponential backoff, starting at 1.
- *
- * Normally that is the SQS receive count, minus the receives that were not caused by a failure. A message is also
- * redelivered between pages of work, while it waits for a rate limit, and to run other events that wait behind a dead
- * letter.
- *
- * An event in a worker, or one that waited behind a dead letter, has no SQS message of its own. Its step is at least
- * the number of handler calls since the last committed page.
- *
  * Pass `claim` if the handler requested or caused the delay.
+ *
+ * The step should grow only with failures, but SQS also redelivers a message for other reasons. So it depends on how
+ * the event has arrived:
+ *
+ * - With its own message: the receive count, less the receives for earlier pages and for a rate limit.
+ * - In a worker, which has no receive count: `runs`, the handler's calls since its last committed page.
+ * - Parked, on a message that it shares with its group: `runs`, or the receives beyond `SHARED_RECEIVES` if those are
+ *   more. Without `claim`, the message counts as its own.
  */
 export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task, claim?: Claim): number {
   const paged = cursorOf(claim?.row) === undefined ? undefined : claim?.row?.paged
   const isShared = parked !== undefined && claim !== undefined
+  // Another round or a lower receive count means a new message, which has spent no receives on those pages.
   const isSameMessage = paged !== undefined && paged.round === claim?.round && paged.receives <= receiveCount
   const forPages = isSameMessage ? paged.receives - 1 : 0
   const forTurns = rateOf(job) === undefined ? 0 : TURN_RECEIVES
