@@ -12,6 +12,19 @@ import { classifyRow, type RowClassification } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainNoResponse, explainRefusal, tablesOf } from './explain-refusal.ts'
 
+/*
+ * A request has failed. Was its transaction committed, and should it be sent again?
+ *
+ *   1. DynamoDB has canceled it: `decideCancellation` decides from the reasons. If they show too little (`look`), the
+ *      rows are read, and it decides again. `change` and `again` lead to a retry, and most other kinds are final.
+ *   2. DynamoDB calls it invalid: throw.
+ *   3. The failure can pass, like throttling or a missing response: retry the same actions.
+ *   4. No retry will follow, but a request may have been committed: `resolveUnknownOutcome` reads the rows.
+ *
+ * A *row* here is one action on the outbox table. `holds` is its role (`RowAction`), and `found` is what the table has
+ * at its key (`RowAtKey`). `found` is undefined until DynamoDB's error or a read has shown it.
+ */
+
 /** An attempt to send a transaction that ended with an error or got no response. */
 export type FailedSend = {
   readonly call: Call
@@ -113,13 +126,14 @@ async function resolveUnknownOutcome(session: Session, failed: FailedSend): Prom
   try {
     const cancellation = describe(failed)
     const rows = await readStoredRows(session, failed, cancellation.rows)
+    // No action has a failure code here, so only what is stored decides: committed, duplicate or conflict.
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
 
-    // If another call's event occupies one of our keys, our transaction was not committed. Look only at event rows for
-    // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
-    // our commit.
+    // If another call's event occupies one of our keys (`change`), our transaction was not committed. So decide again,
+    // but only from the event rows. A named timer's row or a canceled row proves nothing, because another call may have
+    // overwritten it after our commit.
     const lasting = rows.filter(({ draftIndex, holds }) => draftIndex !== undefined || holds === 'number')
     if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
