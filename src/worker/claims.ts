@@ -23,6 +23,19 @@ import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import type { RowResult } from './visit.ts'
 
+/*
+ * Which events may a `claim` call return? Any that the ledger lets it claim, up to the limit. The exception is a
+ * suspect, which must be the claimer's only open claim, so that a second crash can be blamed on it:
+ *
+ *   1. `claimRow` asks for a claim in isolation only while no claim is `open`. Otherwise the ledger answers `suspect`.
+ *   2. `answer` then reserves the row, and remembers it in `suspect`, unless another process has reserved it first.
+ *   3. `claim` takes no further events until all open claims have ended or expired. It keeps the row reserved.
+ *   4. `findWork` then yields the suspect before any other work, and its claim becomes `single`.
+ *   5. `claim` takes no further events while `single` is open.
+ *
+ * The functions of a claimed event (`hand`) end its claim or extend its lease in `open`.
+ */
+
 export type ClaimerOptions = TableOptions & {
   /**
    * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. All processes that share the work
@@ -121,10 +134,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
   const open = new Map<string, number>()
   /** The claim token of an event that is being retried in isolation after a crash. */
   let single: string | undefined
-  /**
-   * An event that was running when a process crashed. It may have caused the crash, so it must run alone. While this is
-   * set, `claim` returns no events until all unfinished claims have ended, and then returns this one.
-   */
+  /** The suspect that this claimer has reserved, and has yet to claim. */
   let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
   let nameCheck: Promise<void> | undefined
 

@@ -22,6 +22,21 @@ import { createLock, type Lock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
 import { type RowResult, SLICE_MS } from './visit.ts'
 
+/*
+ * Which handlers of a row run now, and what may run beside them?
+ *
+ *   1. Each handler that the row does not list as finished gets a job.
+ *   2. If the ledger shows that a handler is done or has to wait, that is its outcome (`ends`), without a claim.
+ *   3. The other handlers (`next`) run one after another, normally beside other rows (`lock.shared`).
+ *   4. If the event is a suspect, they run `alone` instead (`lock.exclusive`). Normally the process first `reserves`
+ *      the row, so that only one process stops its other work.
+ *   5. While a handler has more pages, all that are due run again, beside other rows, until other work needs the slot.
+ *   6. `decideRow` turns the outcomes into the row's result.
+ *
+ * `isOwner` becomes true once this process has reserved the row, or may have claimed the event. Other processes may
+ * then have postponed the row for a whole lease, so this process has to correct its `due`.
+ */
+
 /**
  * The timeout for ledger calls. The user's client may have no timeouts, and a hanging request would then use up part of
  * the worker's concurrency forever.

@@ -7,6 +7,19 @@ import { isDueAt, keyText, workerShards } from '../table/row.ts'
 import type { Schedule } from './schedule.ts'
 import { firstRowOf, type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
+/*
+ * Which work is ready? Work is ready if one of its entries is due, and neither `schedule.ts` nor `stalls.ts` holds it
+ * back. A poll takes its entries from three places:
+ *
+ *   1. The next page of each shard. After its last page, a shard starts over. So a row that one poll leaves out is read
+ *      again later, and the other two places only find it sooner.
+ *   2. The entries that the schedule has kept.
+ *   3. Reading ahead in each *long* shard, which is one with further pages: its newest entries, and then the pages
+ *      after `seenUpTo`. This happens only if the first two places have little ready work, or most work has stalled.
+ *
+ * See "Polling" in docs/internals/workers.md.
+ */
+
 /**
  * The maximum number of groups and ungrouped rows to take from one poll. A longer list would go stale, because other
  * workers process the same backlog.
@@ -52,11 +65,6 @@ type PollerOptions = {
   readonly schedule: Schedule
 }
 
-/**
- * Each poll reads the next page of each shard, and starts over after the last one. That alone is too slow for a *long*
- * shard, in which one group's backlog can hide other events behind hundreds of pages. So a poll that finds little work
- * also reads ahead: the entries of that shard that this process has never seen, and the newest ones.
- */
 export function createPoller({ source, clock, stalls, schedule }: PollerOptions): Poller {
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
   let cursors = shards
@@ -73,7 +81,10 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       .map(({ work }) => work)
   }
 
-  /** Adds to `entries`. Returns true if it has used up its pages before it reached the shard's newest entries. */
+  /**
+   * Adds to `entries`, and moves `seenUpTo` forward. Returns false once there is enough work or nothing more to read,
+   * and true if it runs out of pages or time before that.
+   */
   const readAhead = async (run: DispatchRun, shard: string, entries: IndexEntry[]): Promise<boolean> => {
     const read = (range: Omit<IndexRange, 'shard'>) =>
       run.callStore((store, signal) => store.readIndex({ shard, ...range }, signal))
@@ -84,6 +95,7 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
     const until = clock.now() - LAG_MS
     for (let pages = 0; readyWork(entries).length <= MAX_WORK; pages += 1) {
       const after = seenUpTo.get(shard)
+      // Stop if the remaining entries are too recent, or were all among the newest ones.
       if (after !== undefined && (after.due > until || reachesBackTo(after, newest.entries))) return false
       if (pages === PAGES_AHEAD || run.over()) return true
 

@@ -11,6 +11,20 @@ import type { RowStore, WriteResult } from '../table/row-store.ts'
 import { SHORT_WAIT_MS, type Wait } from './decide.ts'
 import { firstRowOf, type WorkUnit, workName } from './stalls.ts'
 
+/*
+ * When does this process return to work that has to wait? Besides writing the row's `due`, it remembers two things.
+ * "When a row is visited next" in docs/internals/workers.md gives the reasons.
+ *
+ * `skipped` holds work back. A poll skips work if any of these applies (`isPostponed`):
+ *
+ *   1. The `due` of its first row is so far ahead that the wait is firm (`isFirm`).
+ *   2. This process has just made it wait (`until`). That holds it back for at most `SHORT_WAIT_MS`.
+ *   3. It is a group in a firm wait (`laterRowsUntil`). The waiting row or an earlier one ends that wait if it is due.
+ *
+ * `kept` brings work back that the GSI would show too late, because its wait was not written, or because the poller has
+ * read past it. A visit takes its work out of both maps.
+ */
+
 /**
  * The longest that a worker postpones an outbox row at a time, in milliseconds. If the event must wait longer, a worker
  * rechecks the ledger after this time and postpones the row again. The cap keeps a worker with a skewed clock from
@@ -25,7 +39,7 @@ const CONCURRENT_WRITES = 25
 
 type ScheduledRow = ExpectedRow & { readonly id: string }
 
-/** Polls skip the work until `until`. Until `laterRowsUntil`, they also skip the entries of the rows behind `sk`. */
+/** `sk` is the row that waits. `laterRowsUntil` is 0 unless that row has a group, and its wait is firm. */
 type Skip = { readonly until: number; readonly sk: string; readonly laterRowsUntil: number }
 
 /** `unwritten` is set if the entry's `due` is known only to this process. */
@@ -99,6 +113,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
 
   const keep = (one: CachedEntry): void => {
     const name = workName(one.entry)
+    // Do not keep a group that is in a firm wait. The entry's old `due` could end that wait early.
     const waitsLong = (skipped.get(name)?.laterRowsUntil ?? 0) > clock.now()
     if (!kept.has(name) && kept.size < MAX_KEPT && !waitsLong) kept.set(name, one)
   }
@@ -141,6 +156,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
         if (unwritten !== undefined && (await write(unwritten, entry.due)) === 'failed') kept.clear()
       }),
     reserve: async (row) => {
+      // A reservation is only a postponed `due`. Of several processes that have read the same `due`, one can change it.
       const until = clock.now() + reservationMs
       if (isDueAt(row.due ?? 0, clock.now()) && (await write(row, until, exactDue(row))) !== 'stale') return true
       skip(row, until)

@@ -9,8 +9,11 @@ import type { Schedule } from './schedule.ts'
 import { type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
 /*
- * The only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or dead. They
- * see the handlers as a destination that either takes a row or leaves it `unsent`.
+ * Which rows does one visit handle? It goes through them in order, until none is left, one has to wait, or the time
+ * slice ends.
+ *
+ * This is the only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or
+ * dead. They see the handlers as a destination that either takes a row or leaves it `unsent`.
  */
 
 /** If other work waits for a slot, a group or a paginated handler gives up its own after this long. */
@@ -72,6 +75,15 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
     await relayRows(sendingTo(run, handle), createSendState(), { parsedRows: own, readAt })
   }
 
+  /**
+   * Returns true if the time slice has cut the visit short. `handleInSlice` stops `relayGroup` by returning undefined,
+   * which leaves the row pending. It first sets a variable that says why:
+   *
+   * - `isOver`: the time slice is used up, and other work waits. The next visit finds this row in `heads`.
+   * - `restartAt`: `events` has reached `restartAfter`. A new call continues at this row, once the earlier rows are
+   *   marked.
+   * - `earlier`: this row is redriven, and an earlier one is still pending. The visit starts over there, but only once.
+   */
   const visitGroup = async (run: DispatchRun, work: WorkUnit, { handle, isWanted }: Visitor) => {
     const [{ pk }] = work
     const begun = run.clock.now()
