@@ -55,9 +55,12 @@ import type { Claim, ClaimedState, ClaimRequest, ExhaustedRow, Failure } from '.
  * Each write is conditional on the token and status that were last read, so a stalled process or an operator with stale
  * data changes nothing.
  *
- * A PartiQL write (`LedgerWrite`) removes at most one attribute, the GSI key `openShard`. It sets other obsolete
- * attributes to null instead, because DynamoDB and its emulators differ in how one statement removes several
- * attributes.
+ * A write lists only what changes. An absent attribute keeps its stored value, undefined removes it, and null is stored
+ * but read as missing. A PartiQL write (`LedgerWrite`) removes only the GSI key `openShard`, and uses null for the
+ * rest, because DynamoDB and its emulators differ in how one statement removes several attributes.
+ *
+ * `status: 'failed'` stands for four states. The row is `exhausted` if `due` is `NEVER_DUE`, `parked` if `due` is 0 and
+ * it has a `position`, `waiting` if it has `waits`, and otherwise `retrying`.
  */
 
 /** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
@@ -86,6 +89,7 @@ export function toClaimed(
     ...versioned(seen, request, times.now),
     lease,
     changed: times.now,
+    // The TTL depends on the row as this write leaves it.
     ...keptUntil(seen && { ...seen, ...again, ...state }, times),
   }
   return { id, name, expect: seen, set }
@@ -109,11 +113,13 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
   const hasEnded = isDone(row) || isExpired(row, now)
+  // A closed row that keeps its cursor continues its pages, so it is listed like an unfinished one.
   if (hasEnded && !isText({ ...row, ...changes }.cursor)) return changes
 
   return {
     ...changes,
     ...listed({ ...row, row, ...omitUndefined({ about }) }, 0, now),
+    // If the row is still claimed, its lease has expired, unless it was only waiting for its turn.
     ...(isClaimed(row) && turnOf(row) === undefined && { failure: LEASE_ENDED }),
   }
 }
@@ -257,7 +263,14 @@ function listed(
   }
 }
 
-/** Returns the attributes to reset when a finished or expired row is reused, for example by a replay. */
+/**
+ * Returns the attributes to reset when a row is used again, for example by a replay. The first matching rule applies:
+ *
+ * 1. The row has expired, or belongs to an earlier event with the same id: reset how it waited and ended, and also its
+ *    errors, follow-up events, `finished` and cursor.
+ * 2. It is unfinished: reset nothing.
+ * 3. It is done: reset only how it waited and ended. If it was ever handled, set `finished`, and drop the cursor.
+ */
 function reopened(row: LedgerRow, now: number, life = 0): Item {
   const ended = { closed: null, since: null, waits: null, ...(row.deferral && { deferral: null }), ...UNLISTED }
   const anew = row.cursor !== undefined && { cursor: null }

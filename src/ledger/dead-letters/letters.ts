@@ -31,6 +31,20 @@ import { changeHold, type ItemChange, setPosition, transact } from '../store/dyn
 import { toMessageStored } from '../store/letter-parts.ts'
 import { raiseAlarm } from './dynamo-alarm.ts'
 
+/*
+ * Must an event wait in its group's hold, and at which position? `park` follows the first rule that applies. "Held
+ * groups" in docs/internals/dead-letters.md gives the reasons.
+ *
+ *   1. The hold is empty, and the row has no position.                         free
+ *   2. It is a duplicate of an event that is done, dead or in the hold.        held, without a write
+ *   3. Another process is running it.                                          deferred
+ *   4. `forget` has erased it.                                                 held, and closed as forgotten
+ *   5. It is in the hold, and arrives in a later round.                        held at the same position
+ *   6. Otherwise.                                                              held at the tail
+ *
+ * Under rule 5, a replayed event also gets a second position at the tail (`again`), unless it is the last one already.
+ */
+
 /**
  * A consumer's operations on the SQS messages that it saves in the ledger ("letters"). It saves the message of each
  * dead letter. With `onDeadLetter: 'hold'`, it also saves the group's later messages, and keeps them in a waiting list
@@ -152,8 +166,8 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     })
 
   /**
-   * Builds the writes that save an SQS message in the ledger, and add its event to the group's waiting list
-   * (`onDeadLetter: 'hold'`), by default at the end. Also returns the updated list.
+   * Builds the writes that store a message, and list its event in the hold. Also returns the updated hold. An undefined
+   * `position` appends the event. The row records the same position, unless `set` has another.
    */
   const holding = (
     found: RowAndHold,
@@ -203,6 +217,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Appending event 1
       // gives the list [2, 1], so the handler would end with outdated data.
       // So event 2 gets a second position: [2, 1, 2]. The handler then sees the newest event last.
+      // `holding` appends that entry, while the row keeps its first `position`.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
       const needsSecondPosition = isReplay && position !== undefined && position < hold.tail - 1
       const [next, changes] = needsSecondPosition
@@ -257,6 +272,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
   }
 }
 
+/** The event's position in the hold. Undefined if the row has none, or if it is outside the hold's current range. */
 function positionOf({ row, hold }: RowAndHold): number | undefined {
   const { position = -1 } = row ?? {}
   return position >= hold.head && position < hold.tail ? position : undefined

@@ -4,6 +4,9 @@ import { NEVER_DUE } from '../format/ledger-row.ts'
 /*
  * The pause history of a handler or consumer. `verify` excludes paused time when it decides whether an event is
  * overdue.
+ *
+ * When was it paused? Normally the stored spans say so. But an older release stores only the end of a pause, in `until`
+ * or `resumed`. So if no span reaches such an end, all time before it counts as paused.
  */
 
 /** The start and end of a pause, in epoch milliseconds. The start is 0 if an older release did not record it. */
@@ -14,8 +17,11 @@ export type Span = readonly [since: number, until: number]
  * that they cannot overwrite each other.
  */
 type PauseItem = {
+  /** When the handler's own latest pause ends. `resume` removes it. */
   readonly until?: number
+  /** When an operator last ran `resume`. */
   readonly resumed?: number
+  /** The operator's latest pause, which may have run out. It is not in `operatorSpans` yet. `resume` removes it. */
   readonly operator?: { readonly since: number; readonly until?: number }
   readonly spans?: readonly Span[]
   readonly operatorSpans?: readonly Span[]
@@ -32,6 +38,7 @@ const SAME_OUTAGE_MS = 420_000
 /** Returns the periods during which the handler paused itself, oldest first. */
 export function ownSpans(item: Item): readonly Span[] {
   const { until = 0, resumed = 0, spans = [] } = item as PauseItem
+  // `resume` does not rewrite `spans`, so cut off the part of a pause that never took place.
   const known = spans.map(([since, end]): Span => [since, Math.min(end, Math.max(until, resumed))])
   return until > (known.at(-1)?.[1] ?? 0) ? [...known, [0, until]] : known
 }
@@ -42,6 +49,7 @@ export function ownSpans(item: Item): readonly Span[] {
  */
 export function operatorSpans(item: Item, end = NEVER_DUE): readonly Span[] {
   const { operator, resumed = 0, operatorSpans: ended = [] } = item as PauseItem
+  // Whether a stored span accounts for the pause that the last `resume` ended.
   const isKnown = resumed === 0 || [...ended, ...ownSpans(item)].some(([, until]) => until >= resumed)
   const earlier: readonly Span[] = isKnown ? ended : [[0, resumed]]
   return operator ? withSpan(earlier, [operator.since, Math.min(end, operator.until ?? NEVER_DUE)]) : earlier

@@ -16,6 +16,15 @@ import { toSeconds } from '../store/dynamo-transactions.ts'
  * - The slot counter (`gate`) hands out the times at which handlers may start. It enforces the limit.
  * - The turn counter (`line`) hands out the times at which SQS should redeliver waiting events. It only spreads out the
  *   backlog, so a wrong value can delay events, but cannot break the limit.
+ *
+ * Which time does a counter hand out next? Both follow the same rules (`reserve`), from the cached value of `last`:
+ *
+ *   1. `last` is in the past (below `oldest`), or too far ahead (above `wrong`): restart at `earliest`.
+ *   2. Otherwise, continue one interval (`step`) after `last`.
+ *   3. Hand out no time after `end`, the latest that the caller accepts.
+ *
+ * The write's condition checks the same on the stored value. If it fails, the cache is refreshed for another try. See
+ * docs/internals/rate-limits.md.
  */
 
 /**
@@ -196,6 +205,7 @@ export function createLimits(table: LedgerTable): Limits {
     { rate, withinMs }: Reservation,
     count: number,
   ): Promise<readonly number[]> => {
+    // `now` and `withinMs` are in ms, and so is the result. `step` and all bounds are in microseconds, like `last`.
     const step = Math.ceil(intervalOf(rate) * MICRO)
     const taker = { runs: rate.runs, perSeconds: rate.perSeconds }
 
@@ -286,6 +296,7 @@ export function createLimits(table: LedgerTable): Limits {
       const { line } = itemsOf(rate)
       const take = async (): Promise<number> => (await line.take({ rate, withinMs: LAST_TURN })) ?? clock.now()
       const turn = await take()
+      // Each reset changes `began`, and each response updates `line` in place. So copy it before the next `await`.
       const { began } = line
       if (turn < clock.now() + FRESH_MS || !(await isAbandoned(rate).catch(() => false))) {
         // If a concurrent call has reset the counter in the meantime, the time that we reserved is obsolete. Reserve a
@@ -293,6 +304,7 @@ export function createLimits(table: LedgerTable): Limits {
         return line.began === began ? turn : take()
       }
 
+      // The turn is behind a backlog that is gone. The condition on `began` lets only one caller reset the counter.
       await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })
       return take()
     },
