@@ -12,6 +12,17 @@ import { SKIPPED_DEAD_LETTER } from './own-poller.ts'
 import type { ConsumerQueue } from './queue.ts'
 import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
 
+/*
+ * Does one handler still need its message? `ran` is what the attempt returned (`TaskOutcome`). `outcome` is the same,
+ * unless the attempts are used up: then it is the result of storing the dead letter. The first matching rule applies.
+ *
+ *   1. No handler takes the type, but a new version of the consumer still may.    retry
+ *   2. The handler has ignored its timeout, and the invocation is stopping.       retry
+ *   3. The event has to wait, or is a suspect.                                    retry
+ *   4. It is a dead letter, from this attempt or an earlier one.                  dead
+ *   5. Otherwise.                                                                 done
+ */
+
 export type ConsumerDependencies = AttemptDependencies &
   Retention & {
     readonly queue: ConsumerQueue
@@ -68,6 +79,7 @@ export async function runJob(
     return { status: 'retry', due: Math.min(clock.now() + waitSeconds(message.receiveCount) * 1000, waitsUntil) }
   }
 
+  // The handler's promise, if the handler is still running after its timeout.
   let ignoring: Promise<unknown> | undefined
   const onIgnored = (running: Promise<unknown>): void => {
     ignoring = running
@@ -81,13 +93,14 @@ export async function runJob(
   const ran = await runBeforeRetention(dependencies, task, received)
 
   // The handler is still running after its timeout. Keep the message in the queue so that its FIFO group stays locked,
-  // even if the event is finished or has no attempts left.
+  // even if the event is finished or has no attempts left. Such an event has no backoff, so it is due at once (0).
   if (ignoring !== undefined && invocation.isStopped())
     return { status: 'retry', due: ran.status === 'retry' ? ran.due : 0 }
   if (ignoring !== undefined) await ignoring
 
   invocation.noteRun(clock.now() - begun)
   groupState.hasProgressed ||= ran.status === 'retry' && ran.because === 'page'
+  // Only a message attribute tells a redrive from a duplicate, and a custom poller may not have asked SQS for any.
   if (ran.status === 'dead' && !dependencies.isMapped && Object.keys(message.attributes).length === 0)
     logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
 
@@ -99,6 +112,7 @@ export async function runJob(
       ? yieldToOthers(dependencies, received)
       : { status: 'retry', due: dueAfterOutage(dependencies, message.receiveCount) }
 
+  // Like a committed page above, a handled event or a new dead letter is progress. A skipped duplicate is not.
   groupState.hasProgressed ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
 }
