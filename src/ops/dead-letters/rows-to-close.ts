@@ -14,6 +14,19 @@ import type { Uncertainty } from '../wiring/uncertainty.ts'
 import { matchingRoutes } from '../wiring/unrouted.ts'
 import { ignores } from '../wiring/version-history.ts'
 
+/*
+ * Which ledger rows must be marked as discarded, so that no handler runs an event? An unnecessary row only costs one
+ * write, while a missing row would let the handler run. So a doubtful handler is included.
+ *
+ *   1. `open`: each unfinished row of the event.
+ *   2. `notStarted`: a new row for each handler that is expected to run the event (`owed`), and has no open row.
+ *   3. `further`: a new row for any other handler that takes, may take or once took the type (`known`). It must have no
+ *      row yet, and its consumer must be awaited, or still be able to get the message.
+ *
+ * A consumer is *awaited* if one of its handlers falls under rule 1 or 2. If it is unclear where the event went, all
+ * are. A row under rule 3 is a precaution, unless its handler takes the type today and its consumer is awaited.
+ */
+
 type Handler = Pick<LedgerEntry, 'name' | 'ledger'>
 
 /**
@@ -37,11 +50,7 @@ export type StopPlan = {
 const consumerKey = ({ name, ledger }: Handler): string => `${ledger.tableName} ${consumerPart(name)}`
 const typeOf = ({ names, row }: StoredEvent): string => names?.type ?? row?.summary.type ?? ''
 
-/**
- * Returns a function that lists the ledger rows to mark as discarded for one event, without calling AWS. If it is
- * unclear whether a handler will get the event, the handler is included. An unnecessary row only costs one write, while
- * a missing row would let the handler run.
- */
+/** Returns a function that plans how to stop one event, without calling AWS. */
 export function createStopPlanner(system: CheckedSystem, recipients: Recipients): (event: StoredEvent) => StopPlan {
   const keeps = new Map<string, number>()
   const keepOf = ({ ledger }: Handler): number => {

@@ -7,10 +7,19 @@ import { ownLedgerEntries } from '../wiring/expected-deliveries.ts'
 import { progressAmong } from '../wiring/handler-progress.ts'
 import { type Recipient, readRecipients } from '../wiring/recipients.ts'
 
+/*
+ * In which DLQs may a delayed message be a copy of an erased event? SQS does not show such a message, so the answer is
+ * inferred from the tables. *Suspect* here has nothing to do with crashes. A consumer's DLQ is suspect in four cases:
+ *
+ *   1. IAM denies reading its ledger.
+ *   2. One of its handlers has yet to finish the event. A scheduled event does not count.
+ *   3. One of its ledger rows may have been a dead letter lately (`mayHaveDied`).
+ *   4. The event was sent to it, but it has neither a ledger row for the event nor a manifest.
+ */
+
 /**
- * Returns the URLs of the DLQs in which a delayed message may be a copy of one of these events. SQS does not show such
- * a message, so the ledger decides: the DLQ's consumer has or had a dead letter of the event, or has not finished it.
- * `delayedSince` is the earliest time at which a delayed message can have been sent, in epoch milliseconds.
+ * Returns the URLs of the suspect DLQs. `delayedSince` is the earliest time at which a delayed message can have been
+ * sent, in epoch milliseconds.
  */
 export async function findSuspectQueues(
   system: CheckedSystem,
@@ -43,8 +52,11 @@ export async function findSuspectQueues(
 }
 
 /**
- * Whether the event is unfinished, or may have been a dead letter lately. `forget` erases a row's errors and history,
- * so only the round shows a redrive. A replay overwrites the round, but `due` stays 0 in a row that has never failed.
+ * Whether the event is not handled, or may have been a dead letter since `delayedSince`. A handled dead letter must
+ * have been redriven or replayed. `forget` erases a row's errors and history, so other attributes have to show that:
+ *
+ * - A round below `NAMED_ROUND` counts redrives, so 0 rules a dead letter out.
+ * - Any other round, such as a replay's, hides that count. But `due` stays 0 in a row that has never failed.
  */
 function mayHaveDied({ row }: LedgerEntry, delayedSince: number): boolean {
   if (row === undefined || stateOf(row) !== 'handled') return true

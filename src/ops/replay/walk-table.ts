@@ -11,6 +11,20 @@ import { groupsOf, type ReplayOptions } from './selection/replay-options.ts'
 import { fitsReplay } from './selection/select-row.ts'
 import { createStaleCheck } from './selection/stale-start.ts'
 
+/*
+ * Where does an interrupted replay continue? A *lane* is one group or one ungrouped row, and several run at once. The
+ * checkpoint can be saved at any moment, because each selected row up to `after` is finished or in an `open` lane:
+ *
+ *   1. Lanes start in the order of the scan. `runLane` adds a lane to `open` and moves `after` past it, in one step.
+ *   2. `walkGroup` moves the lane's key past a row only after that row was visited or skipped. A pending row that
+ *      blocks its group keeps the key where it is.
+ *   3. A lane leaves `open` when it is finished. In a dry run, so does an unfinished one.
+ *   4. Once all lanes of a page have ended, `scan` moves `after` to the end of that page, but never backward.
+ *
+ * A resumed replay runs the open lanes first, and then scans on from `after`. So it repeats the rows that were visited
+ * after the last save. With the option `group`, there is no scan, and the named groups are the open lanes.
+ */
+
 /** The checkpoint from which an interrupted replay resumes: the scan's position, and the rows to continue with. */
 export type Position = {
   /** The key at which the table scan resumes. The replay has started every group and ungrouped event up to this key. */
@@ -91,6 +105,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const follows = !dryRun && !missing && to === undefined
 
   let after = walk.start?.after
+  // Whether to wait for the relay if a row is still pending.
   let isPatient = !dryRun && !missing
   let savedAt = clock.now()
   let openBytes = 0

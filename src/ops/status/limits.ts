@@ -12,6 +12,19 @@ import type { OpenEvent } from './open-events.ts'
 import type { PendingKind } from './pending-kinds.ts'
 import { type CountedBacklog, countQueued, queuedTurns, readFollowers } from './queued-events.ts'
 
+/*
+ * When will a handler's backlog under a rate limit end, and how many events will wait too long? Each event needs one
+ * turn, and turns are `intervalOf(limit)` apart. A backlog has four parts:
+ *
+ *   waiting   events that have a turn under the current limit
+ *   stale     events that have a turn under an earlier limit, and will reserve a new one
+ *   queued    events that have no turn yet. `queued-events.ts` estimates their number
+ *   pending   events that the relay has yet to send
+ *
+ * The backlog ends at the last reserved turn, plus one interval for each turn that is still needed. `capped` means that
+ * only a sample of the waiting and stale events was read. The rest then count as queued.
+ */
+
 /** A handler with a rate limit, and its backlog. */
 export type LimitStatus = Backlog & {
   readonly name: string
@@ -127,7 +140,7 @@ function whyStopped({ isPaused, isLate }: Record<'isPaused' | 'isLate', boolean>
 /** How long a waiting event takes at most to pick up a changed rate limit. */
 const PICK_UP_MS = 360_000
 
-/** The last start time that is reserved under the current limit of these lines, or else `now`. */
+/** The last start time that is reserved under the current limit of these backlogs, or else `now`. */
 function lastTurn(backlogs: readonly LimitBacklog[], now: number): number {
   return backlogs.flatMap(({ waiting }) => waiting).reduce((last, { row }) => Math.max(last, lastDue(row)), now)
 }
@@ -149,7 +162,9 @@ function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBack
   if (sharing.some((one) => one.waits?.capped))
     return Math.max(lastAt, now + (reserved + returning + queuedTurns(sharing)) * intervalOf(limit))
 
-  // Groups take turns. Between two events of this handler, each waiting group of the others runs at most one event.
+  // All stale events need a new turn. For the queued ones, take the lower of two upper bounds:
+  // - The queued events of all handlers run before this handler's last one.
+  // - Groups alternate. Each queued event of this handler waits for one event of each waiting group of the `others`.
   const others = reserved + returning - limitBacklog.waiting.length - stale.length
   const turns = returning + Math.min(queuedTurns(sharing), queued * (1 + others))
   const pickedUp = stale.reduce((last, { row }) => Math.max(last, Math.min(lastDue(row), now + PICK_UP_MS)), now)
@@ -201,6 +216,7 @@ async function countTooLate(
   // The best case is that no other handler uses the limit.
   const lastAt = lastTurn([limitBacklog], at)
   const endAt = estimateEnd(limitBacklog, [limitBacklog], at)
+  // The events whose reserved turn is already too late.
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
   // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
@@ -211,6 +227,7 @@ async function countTooLate(
   const { types } = limitBacklog.declared
   const followers = await readFollowers(system, limitBacklog.queue, waiting)
   const found = followers.flatMap(({ type = '', created }) => (types.includes(type) ? (created ?? []) : []))
+  // The queued events that were not found count only if they certainly need a turn. At best, they were sent just now.
   const others = needAllTurns(limitBacklog) && !limitBacklog.waits?.capped ? Math.max(0, queued - found.length) : 0
 
   // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
