@@ -14,7 +14,7 @@ import type { ReplayOptions } from './selection/replay-options.ts'
  * decides. A handler *has started* the replay if its ledger row has reached the round that this replay sends.
  *
  *   1. The handler or the option `type` does not take the event's type.   other-type, not-selected
- *   2. With `missing`: the handler has not finished the event.            send
+ *   2. With `missing`: `chooseMissing` picks the handler.                 send
  *   3. The event was erased with `forget`.                                forgotten
  *   4. It was discarded.                                                  discarded, or send with `withDiscarded`
  *   5. It is a dead letter, or is parked behind one.                      dead
@@ -37,7 +37,7 @@ export type ChosenDelivery = HandlerRow & { readonly event: DeliveredRow; readon
 type ChooseOptions = {
   /** The round in the replay's record, if it has begun. It replaces `NAMED_ROUND` only with `again`. */
   readonly round?: number | undefined
-  /** With `missing`: picks the handlers that have not finished the event. */
+  /** With `missing`: picks the handlers that have not finished the event, unless it is dead, discarded or too old. */
   readonly chooseMissing?: ChooseHandlers | undefined
   /** Called for each handler that gets the event. */
   readonly notice?: (chosen: ChosenDelivery) => void
@@ -45,7 +45,7 @@ type ChooseOptions = {
 
 /** What rules 2 to 9 need besides the handler's ledger rows. */
 type Facts = {
-  /** The handlers that have not finished the event. Undefined without `missing`. */
+  /** The handlers that `chooseMissing` has picked. Undefined without `missing`. */
   readonly missing: readonly string[] | undefined
   readonly withDiscarded: boolean | undefined
   /** This replay's round as the ledger stores it. Undefined if it is not chosen yet, so no handler has started it. */

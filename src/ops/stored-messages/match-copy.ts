@@ -19,7 +19,7 @@ import { copyId, type DeadLetter } from './stored-letters.ts'
  *      with the same body and about the same time. A *leftover* is the recorded message of a resolved dead letter.
  *   4. Otherwise: take its deduplication id.
  *
- * If a listed dead letter has that copy id, the message is its copy. Only for other messages is the ledger queried.
+ * If a listed dead letter has that copy id, the message is its copy. Other messages are looked up in the ledger.
  */
 
 type Candidates = Pick<CopyInventory, 'deadLetters' | 'leftovers'>

@@ -11,7 +11,7 @@ import { groupOf } from './read-copy.ts'
  *
  *   1. Receive until SQS returns nothing new.
  *   2. Search the groups in which the caller expects more messages.
- *   3. If SQS counts more messages than were received or are expected, search the other groups too.
+ *   3. Unless SQS's count shows that all messages were received or are expected, search the other groups too.
  *   4. Estimate how many messages stayed `hidden`.
  *
  * A search cannot get past a group's tenth message. A group with ten messages in flight is *full*, and is not searched.
