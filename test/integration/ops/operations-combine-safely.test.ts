@@ -6,6 +6,7 @@ import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
 import { DAY, fail, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const ANN = { by: 'ann', reason: 'a test' }
 const ALL = { ...ANN, select: { all: true } } as const
@@ -39,6 +40,24 @@ describe('the out-of-order warning of `redrive`', () => {
     shop.deploy({ names: ['charge'] })
     await shop.order([2], 'g')
     expect(await warnings(shop, { as: 'c/charge' })).toEqual(['yes'])
+  })
+
+  it('is omitted if the later event was rejected by its queue, and then discarded', async () => {
+    const shop = openWiredShop()
+    await shop.order([1], 'g')
+    shop.relay.always(asks('SendMessage'), refused('InvalidMessageContents'))
+    const [id] = await shop.order([2], 'g')
+    expect(await discard(shop.system, { ...ANN, select: { ids: [id] } })).toMatchObject({ done: 1 })
+    expect(await warnings(shop)).toEqual([undefined])
+  })
+
+  it('says "unknown" if the group has too many later events to look up', async () => {
+    const shop = openWiredShop()
+    await shop.order([1], 'g')
+    for (const _ of upTo(199)) await shop.write({ type: 'other', group: 'g' })
+    expect(await warnings(shop)).toEqual([undefined])
+    for (const _ of upTo(2)) await shop.write({ type: 'other', group: 'g' })
+    expect(await warnings(shop)).toEqual(['unknown'])
   })
 
   it('says "unknown" for a FIFO message that did not come from the outbox', async () => {
