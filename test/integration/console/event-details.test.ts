@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import type { DevTools } from '../../../src/console/views/api.ts'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { forget } from '../../../src/ops/index.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
+import { MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+
+const detailsOf = (shop: WiredShop, query: Record<string, string>, dev?: DevTools) =>
+  readEventDetails(checkSystem('console', shop.direct), query, dev)
+
+it("the console's timeline marks a forgotten event that has no related events", async () => {
+  const shop = openWiredShop()
+  const [id, other] = await shop.order(['a', 'b'])
+  await forget(shop.direct, { id }, WHY)
+
+  expect((await detailsOf(shop, { id }))?.timeline).toMatchObject([{ id, forgotten: true }])
+  expect((await detailsOf(shop, { id: other }))?.timeline[0]).not.toHaveProperty('forgotten')
+})
+
+it('`dev` offers no command for logs on AWS after a crash', async () => {
+  const shop = openWiredShop()
+  shop.handle = shop.crash
+  const [id] = await shop.order(['a'])
+  shop.skip(2 * MINUTE)
+  const unused = () => Promise.reject(new Error('not used'))
+  const dev = { files: () => [], runs: () => [], unhandled: () => [], send: unused, sendNow: unused, retry: unused }
+
+  expect((await detailsOf(shop, { id }))?.logCommands).toHaveLength(1)
+  expect(await detailsOf(shop, { id }, dev)).toMatchObject({ notes: [], logCommands: [] })
+})
