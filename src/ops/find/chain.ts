@@ -114,7 +114,11 @@ export async function readCauses(
 ): Promise<readonly FoundEvent[]> {
   const causes: FoundEvent[] = []
   for (let effect = event; effect.names?.cause !== undefined && causes.length < most; ) {
-    const cause = await readEventById(system, effect.names.cause)
+    // If an id was used twice, an event can seem to be its own ancestor.
+    const causeId = effect.names.cause
+    if ([event, ...causes].some(({ id }) => id === causeId)) break
+
+    const cause = await readEventById(system, causeId)
     const searched = pagedEntriesOf(cause).length > 0 ? MAX_SEARCHED : Number.POSITIVE_INFINITY
     if ((await hasEffect(cause, effect.id, searched)) === false) break
 

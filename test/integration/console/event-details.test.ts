@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import type { DevTools } from '../../../src/console/views/api.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
+import { on } from '../../../src/consumer/index.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
@@ -27,4 +28,23 @@ it('`dev` offers no command for logs on AWS after a crash', async () => {
 
   expect((await detailsOf(shop, { id }))?.logCommands).toHaveLength(1)
   expect(await detailsOf(shop, { id }, dev)).toMatchObject({ notes: [], logCommands: [] })
+})
+
+it.for([{}, { fold: 'yes' }])('two events that name each other as cause are shown once each: %o', async (query) => {
+  const events = [{ source: 'shop', type: 'order.paid', data: 1 }]
+  const pay = on('order.placed', 'pay', (_, ctx) => ctx.commit([], { events }))
+  const shop = openWiredShop({ handlers: [pay, on('order.paid', 'ship', () => {})] })
+  const [placed] = await shop.order(['a'])
+  const paid = (await detailsOf(shop, { id: placed }))?.timeline[1]?.id ?? ''
+
+  // The rows are as if the follow-up event's handler had written the first event's id again.
+  const wrote = { S: JSON.stringify([{ id: placed, source: 'shop', type: 'order.placed', key: 'a' }]) }
+  for (const row of shop.rows.items()) {
+    const names = row['event']?.M
+    if (names?.['type']?.S === 'order.placed') shop.rows.put({ ...row, event: { M: { ...names, cause: { S: paid } } } })
+    if (names?.['type']?.S === 'order.paid') shop.rows.put({ ...row, wrote })
+  }
+
+  const details = await detailsOf(shop, { id: placed, ...query })
+  expect(details?.timeline.map(({ id }) => id)).toEqual([paid, placed])
 })
