@@ -47,7 +47,8 @@ export function createLetterCheck(
 ): (entry: OpenEntry) => Promise<CountEntry> {
   const recipients = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
   // The entries of one handler and group are adjacent. They share a reader, which reads the head of their hold once.
-  let current: { readonly group: string; readonly reader: Reader } | undefined
+  // A reader sees only one consumer's accepted losses, and namesakes can split a handler's name by event type.
+  let current: { readonly group: string; readonly recipient: Recipient; readonly reader: Reader } | undefined
 
   return async (entry) => {
     if (needsNoMessage(entry)) return SKIP
@@ -55,7 +56,8 @@ export function createLetterCheck(
     if (recipient === undefined || recipient.unknown !== undefined) return SKIP
 
     const group = `${entry.name} ${entry.groupHash}`
-    if (current?.group !== group) current = { group, reader: createReader(recipient) }
+    if (current?.group !== group || current.recipient !== recipient)
+      current = { group, recipient, reader: createReader(recipient) }
 
     const checking = checkEntry(check, recipient, current.reader, entry)
     return (await ifAllowed(checking, deniedText(recipient), check.unchecked)) ?? SKIP

@@ -274,6 +274,34 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
   })
 })
 
+it('`verify` remembers the accepted losses of a group whose handler name is split between two consumers', async () => {
+  const { handler, refusing } = createRecorder()
+  const types = ['order.placed', 'parcel.lost']
+  const handlers = types.map((type) => handler('pay', type, { onDeadLetter: 'continue' }))
+  const world = await startLossySystem({ shop: { handlers }, parcels: { handlers: [handler('other', 'unused')] } })
+  const ids: string[] = []
+  for (const type of types) {
+    refusing.add(`pay ${type}`)
+    ids.push(await world.deliver({ type, key: type, group: 'g' }))
+  }
+  for (const id of ids) await world.expire(id)
+
+  // The handler of the second type moves to `parcels`. Neither redriven event arrives.
+  const consumers = world.system.consumers.map((consumer, n) => ({
+    ...consumer,
+    ledgerTable: world.ledger.tableName,
+    handlers: ['shop/pay'],
+    takes: { 'shop/pay': types.slice(n, n + 1) },
+  }))
+  const split = { ...world.system, consumers }
+  await redrive(split, ALL)
+  world.skip(LATER)
+
+  const events = [{ consumer: 'shop' }, { consumer: 'parcels' }]
+  expect(await world.check({ accept: ANN }, split)).toMatchObject({ noted: { count: 2, events } })
+  expect(await world.check({}, split)).toMatchObject({ unaccounted: 0, accepted: 2 })
+})
+
 it('`verify` stops reporting a resent event as lost once it waits behind a dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
   const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
