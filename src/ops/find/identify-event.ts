@@ -20,7 +20,7 @@ import { isFinished, isShortNumber, type KeyClashTracker, shortPrefixIn, trackKe
  * Which event does one typed or pasted text name? The text has several *spellings*: as given, without quotes, in
  * lowercase, and so on. The first rule that applies decides.
  *
- *   1. A spelling is a UUID as this package generates them.  that id, without a request
+ *   1. The text is a lowercase UUID, however it was pasted.  that id, without a request
  *   2. A ledger has rows for a spelling.                     that id
  *   3. A search finds an event with a spelling as its id.    that event's id
  *   4. It finds an event whose id starts with a spelling.    that event's id, unless `isAmbiguous`
@@ -115,7 +115,7 @@ function queryFor(text: string, options: SearchOptions, prefixRule: PrefixRule):
   return { text, spellings, prefix, prefixRule, mayBeKey, keys, search: { ...options, unchecked: new Set() } }
 }
 
-/** An event from another program has two ids: its own, and `source/id` in the ledger. Both count. */
+/** An event from another program can have two ids: its own, and `source/id` in the ledger. Both count. */
 function hasId({ id, event }: EventCandidate, wanted: string): boolean {
   return id === wanted || event?.id === wanted || id === `${event?.source}/${wanted}`
 }

@@ -18,7 +18,7 @@ import { type EventRecords, isAccepted } from './look-up.ts'
  * with `forget` does not count at all. A delivery that cannot be traced to a consumer counts as `unknown`. Any other
  * counts as `checked`, and by the first rule that applies:
  *
- *   1. It was sent too recently.                                       waiting, young
+ *   1. It was sent too recently, and is not already known as lost.     waiting, young
  *   2. The ledger cannot tell, or IAM denies reading it.               unknown
  *   3. It is finished.                                                 nothing more
  *   4. It has a reason to wait, and is not already known as lost.      waiting (it is *excused*)

@@ -13,8 +13,8 @@ import type { ReplayOptions } from '../selection/replay-options.ts'
  *   2. It has given up one of this handler's types, and no version had both for that type.
  *
  * Rule 2 is needed because handlers of several types can share a name. If only one of them is renamed, the old name
- * still exists, or the new one has already existed beside it. A handler that has moved to a namesake meets neither
- * rule.
+ * still exists, or the new one has already existed beside it. A handler that only a namesake still has meets
+ * neither rule.
  */
 
 /**
