@@ -16,14 +16,14 @@ import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { readRecipients } from '../wiring/recipients.ts'
 import { type EraseResult, erase, isUndelivered, undeliveredError } from './erase.ts'
+import { eraseCopies } from './erase-copies.ts'
 import { reportOrphans } from './orphans.ts'
+import { remnantsInQueues } from './queue-remnants.ts'
 import { findQueued, wasRelayed } from './queued.ts'
 import {
-  eraseCopies,
   notErased,
   type Remnant,
   remnantsInEffects,
-  remnantsInQueues,
   remnantsInRelay,
   remnantsInTables,
   unreachableData,
