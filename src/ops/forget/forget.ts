@@ -1,20 +1,21 @@
 import { omitUndefined } from '../../base/members.ts'
 import { readOptions, withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import type { RowNames } from '../../table/row.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
 import { shellQuote } from '../format.ts'
-import { historyEntry } from '../row-summary.ts'
+import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { resumeHolds } from '../stored-messages/holds.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
-import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
+import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
-import { readRecipients } from '../wiring/recipients.ts'
+import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { type EraseResult, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { eraseCopies } from './erase-copies.ts'
 import { reportOrphans } from './orphans.ts'
@@ -136,6 +137,74 @@ type TracedReport = {
   readonly warnings: readonly string[]
 }
 
+/** One call of `forget`, with its checked arguments. */
+type ForgetCall = {
+  readonly system: CheckedSystem
+  readonly ref: EventRef | GroupRef
+  readonly options: ForgetOptions
+  /** The entry for the history of each erased row. */
+  readonly act: HistoryEntry
+  /** Each step adds what it could not check to `search.unchecked`. */
+  readonly search: Search
+  /** The held groups that lose their dead letter, and must be resumed. */
+  readonly resumption: Resumption
+}
+
+/**
+ * Like {@link forget}, but also returns what only the CLI prints. The steps are:
+ *
+ * 1. Select the events. If one of them is undelivered and the options do not allow that, throw before any write.
+ * 2. Erase them from the tables and the DLQs, and resume the groups that their dead letters held.
+ * 3. Report what was erased, and where data may remain.
+ *
+ * A dry run takes the same steps, but never throws for an undelivered event, and gives step 2 no events.
+ */
+export async function forgetAndTrace(
+  system: OutboxSystem,
+  target: EventRef | GroupRef,
+  given: ForgetOptions,
+  resumption: Resumption = createResumption(),
+): Promise<TracedReport> {
+  const call = checkCall(system, target, given, resumption)
+  const { dryRun, undelivered, signal } = call.options
+
+  const selection = await selectEvents(call)
+  const { events } = selection
+  if (!undelivered && !dryRun) checkDelivered(events)
+
+  const recipients = events.some(wasRelayed) ? await readRecipients(call.system) : undefined
+  const queuedFor = findQueued(call.system, recipients, events)
+
+  const erasure = await eraseEvents(call, dryRun ? [] : events, selection.reused)
+
+  const remains = await listRemnants(call, selection, erasure)
+  if (signal?.aborted) call.search.unchecked.add('the rest: the call was aborted')
+  return {
+    report: buildReport(call, selection, erasure, { queuedFor, remains }),
+    unerased: new Set(erasure.unerased.keys()),
+    trace: () => traceUnreachable(call.system, recipients, events),
+    warnings: [...erasure.warnings],
+  }
+}
+
+function checkCall(
+  givenSystem: OutboxSystem,
+  target: EventRef | GroupRef,
+  givenOptions: ForgetOptions,
+  resumption: Resumption,
+): ForgetCall {
+  const options = readOptions('forget', givenOptions, OPTIONS)
+  checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
+  const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
+  const system = checkSystem('forget', givenSystem)
+  const act = historyEntry('forget', { by: options.by, reason: options.reason, at: system.clock.now() })
+
+  const search: Search = { ...options, unchecked: new Set() }
+  if (ledgers(system).length === 0) search.unchecked.add(NO_LEDGER)
+  if (system.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
+  return { system, ref, options, act, search, resumption }
+}
+
 /** Throws `INVALID_SETTING` unless the reference names a group. Returns it with its inherited members. */
 function checkGroup(given: GroupRef): GroupRef {
   const ref = withInherited(given, { source: true, group: true })
@@ -145,122 +214,203 @@ function checkGroup(given: GroupRef): GroupRef {
   return ref
 }
 
-/** Like {@link forget}, but also returns what only the CLI prints. */
-export async function forgetAndTrace(
-  system: OutboxSystem,
-  target: EventRef | GroupRef,
-  given: ForgetOptions,
-  resumption: Resumption = createResumption(),
-): Promise<TracedReport> {
-  const options = readOptions('forget', given, OPTIONS)
-  checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
-  const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
-  const checked = checkSystem('forget', system)
+type Selection = {
+  /** The events to erase: those that the reference names, and with the option `related` their follow-up events. */
+  readonly events: readonly FoundEvent[]
+  /** The events that the reference names, but of which the search found no trace. */
+  readonly notFound: readonly FoundEvent[]
+  /** The causes and effects that keep their data. They are only reported. */
+  readonly related: NonNullable<ForgetReport['related']>
+  /** The key or sequence number in the reference, which earlier events may have used too. */
+  readonly reused: RowNames | undefined
+}
 
-  const { by, reason, undelivered = false, dryRun, signal } = options
-  const act = historyEntry('forget', { by, reason, at: checked.clock.now() })
-  const search: Search = { ...options, unchecked: new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : []) }
-  if (checked.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
+async function selectEvents({ system, ref, options, search }: ForgetCall): Promise<Selection> {
+  const { events: named, isWhole, reused } = await findNamed(system, await readPastedRef(system, ref, search), search)
+  for (const event of named) for (const what of unreachableData(system, event)) search.unchecked.add(what)
 
-  const { events: named, isWhole, reused } = await findNamed(checked, await readPastedRef(checked, ref, search), search)
-  for (const event of named) for (const what of unreachableData(checked, event)) search.unchecked.add(what)
-  const { causes, effects, shared } = await findRelated(checked, named, search)
+  const { causes, effects, shared } = await findRelated(system, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   if (options.related && isWhole)
-    await reportOrphans(checked, { named: isGroup(ref) ? undefined : named, found: events }, search)
+    await reportOrphans(system, { named: isGroup(ref) ? undefined : named, found: events }, search)
 
+  const keptEffects = options.related ? [] : effects
   const related = [
     ...causes.filter(hasData).map((event) => ({
       ...summarizeEvent(event),
       relation: 'cause' as const,
       ...(shared.has(event.id) && { shared: true as const }),
     })),
-    ...(options.related ? [] : effects)
-      .filter(hasData)
-      .map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
+    ...keptEffects.filter(hasData).map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
   ]
+  return { events, notFound: named.filter((event) => !exists(event)), related, reused }
+}
 
-  const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
+/** Whether a table or a DLQ has any trace of the event, if only that of an earlier `forget`. */
+function exists({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean {
+  return (row ?? names) !== undefined || ledgerEntries.length + copies.length > 0 || forgotten
+}
+
+/** Whether no earlier `forget` has erased the event. */
+function hasData({ forgotten, row }: FoundEvent): boolean {
+  return row === undefined ? !forgotten : row.summary.forgotten === undefined
+}
+
+function checkDelivered(events: readonly FoundEvent[]): void {
+  const open = events.find(isUndelivered)
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellQuote(open.id)}`)
+}
 
-  const recipients = events.some(wasRelayed) ? await readRecipients(checked) : undefined
-  const queuedFor = findQueued(checked, recipients, events)
+/** How far step 2 has come. */
+type Erasure = {
+  /** The results for the events that are erased from all tables. */
+  readonly erased: EraseResult[]
+  /** The other events, by id. An error or an abort leaves them here. */
+  readonly unerased: Map<string, FoundEvent>
+  /** The number of messages that were deleted from the DLQs. */
+  messages: number
+  /** The DLQs, and then the consumers' queues, that may still have the data. */
+  remnantsInSqs: readonly Remnant[]
+  readonly warnings: Set<string>
+  readonly errors: unknown[]
+}
 
+/**
+ * Erases the events. An error or an abort skips the remaining steps, except for the last: a held group that has lost
+ * its dead letter does not resume by itself. So errors are collected, and the first one is thrown at the end. A request
+ * that the abort has cut off does not count as an error there.
+ */
+async function eraseEvents(
+  call: ForgetCall,
+  events: readonly FoundEvent[],
+  reused: RowNames | undefined,
+): Promise<Erasure> {
+  const { system, search, options } = call
+  const unerased = new Map(events.map((event) => [event.id, event]))
+  const erasure: Erasure = { erased: [], unerased, messages: 0, remnantsInSqs: [], warnings: new Set(), errors: [] }
+  const collectError = (error: unknown): undefined => void erasure.errors.push(error)
+
+  await eraseFromTables(call, events, erasure).catch(collectError)
+
+  if (shouldContinue(call, erasure)) {
+    const copies = await eraseCopies(system, events, erasure.erased, search, reused).catch(collectError)
+    erasure.messages = copies?.messages ?? 0
+    erasure.remnantsInSqs = copies?.remains ?? []
+    for (const warning of copies?.warnings ?? []) erasure.warnings.add(warning)
+  }
+
+  if (shouldContinue(call, erasure)) {
+    const inQueues = await remnantsInQueues(system, erasedEvents(erasure)).catch(collectError)
+    erasure.remnantsInSqs = [...erasure.remnantsInSqs, ...(inQueues ?? [])]
+  }
+
+  await resumeGroups(call, events, erasure).catch(collectError)
+
+  for (const error of erasure.errors) if (!wasCutOff(error, options.signal)) throw error
+  return erasure
+}
+
+/** Whether something was erased, and neither an error nor an abort has happened so far. */
+function shouldContinue({ options }: ForgetCall, { erased, errors }: Erasure): boolean {
+  return erased.length > 0 && errors.length === 0 && !options.signal?.aborted
+}
+
+/** Returns the erased events, with their ledger rows as they are after the erasure. */
+function erasedEvents({ erased }: Erasure): readonly FoundEvent[] {
+  return erased.map(({ event }) => event)
+}
+
+/** Moves each event from `unerased` to `erased`, once its last write has succeeded. */
+async function eraseFromTables(
+  { system, options, act, resumption }: ForgetCall,
+  events: readonly FoundEvent[],
+  { erased, unerased }: Erasure,
+): Promise<void> {
+  const { undelivered = false, signal } = options
   // An unknown retention does not make the erasure incomplete.
-  const retention = createRowRetention(checked, new Set())
-  const erased: EraseResult[] = []
-  const unerased = new Map(dryRun ? [] : events.map((event) => [event.id, event]))
-  const lettersOf = ({ ledgerEntries }: FoundEvent): readonly DeadLetter[] =>
-    ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(checked, entry))
+  const retention = createRowRetention(system, new Set())
 
-  // An error is thrown only after the held groups have been resumed.
-  const errors: unknown[] = []
-  const defer = (error: unknown): undefined => void errors.push(error)
-  await forEachConcurrently(dryRun ? [] : events, CONCURRENCY, async (event) => {
+  await forEachConcurrently(events, CONCURRENCY, async (event) => {
     if (signal?.aborted) return
-    resumption.add(lettersOf(event))
-    erased.push(await erase(checked, event, act, undelivered, retention))
+    resumption.add(storedLettersOf(system, event))
+    erased.push(await erase(system, event, act, undelivered, retention))
     unerased.delete(event.id)
-  }).catch(defer)
+  })
+}
 
-  const after = erased.map(({ event }) => event)
-  const goesOn = (): boolean => erased.length > 0 && errors.length === 0 && !signal?.aborted
-  const copies = goesOn() ? await eraseCopies(checked, events, erased, search, reused).catch(defer) : undefined
-  const queued = goesOn() ? await remnantsInQueues(checked, after).catch(defer) : undefined
-
-  const warnings = new Set<string>(copies?.warnings)
-  await resumeHolds(checked, {
+/** Resumes the groups that the erased dead letters held, unless that would run a parked event in `unerased`. */
+function resumeGroups(
+  { system, resumption }: ForgetCall,
+  events: readonly FoundEvent[],
+  { erased, unerased, warnings }: Erasure,
+): Promise<void> {
+  return resumeHolds(system, {
     resumption,
     warnings,
     left: [...resumption.remaining(), ...erased.flatMap(({ letters }) => letters)],
     named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
-    unremoved: [...unerased.values()].flatMap(lettersOf),
-  }).catch(defer)
-  for (const error of errors) if (!wasCutOff(error, signal)) throw error
+    unremoved: [...unerased.values()].flatMap((event) => storedLettersOf(system, event)),
+  })
+}
 
-  const unfound = named.filter((event) => !exists(event))
-  const remains = [
-    ...[...unerased.values()].map((event) => notErased(checked, event)),
-    ...[...after, ...unfound].flatMap((event) => remnantsInTables(checked, event)),
-    ...after.flatMap((event) => remnantsInRelay(checked, event)),
-    ...(options.related && goesOn() ? await remnantsInEffects(checked, after) : []),
-    ...(copies?.remains ?? []),
-    ...(queued ?? []),
+/** Returns the event's dead or parked messages that the ledgers store. `parts` is 0 for an entry without one. */
+function storedLettersOf(system: CheckedSystem, { ledgerEntries }: FoundEvent): readonly DeadLetter[] {
+  return ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(system, entry))
+}
+
+async function listRemnants(call: ForgetCall, { notFound }: Selection, erasure: Erasure): Promise<readonly Remnant[]> {
+  const { system, options } = call
+  const erased = erasedEvents(erasure)
+  const checksEffects = options.related && shouldContinue(call, erasure)
+  return [
+    ...[...erasure.unerased.values()].map((event) => notErased(system, event)),
+    ...[...erased, ...notFound].flatMap((event) => remnantsInTables(system, event)),
+    ...erased.flatMap((event) => remnantsInRelay(system, event)),
+    ...(checksEffects ? await remnantsInEffects(system, erased) : []),
+    ...erasure.remnantsInSqs,
   ]
-  if (signal?.aborted) search.unchecked.add('the rest: the call was aborted')
+}
 
-  const isListed =
-    isGroup(ref) ||
-    options.related ||
-    options.listEvents ||
-    dryRun ||
-    events.length > 1 ||
-    [...queuedFor.values()].flat().length > 0
-  const report: ForgetReport = {
-    row: (dryRun ? events : after).some(({ row }) => row !== undefined) ? 'forgotten' : 'not-found',
-    entries: erased.reduce((sum, { entries }) => sum + entries, 0),
-    messages: copies?.messages ?? 0,
-    ...(isListed && { events: events.map((event) => summarizeEvent(event, queuedFor.get(event.id))) }),
+type Findings = {
+  /** For each event id, the handlers that were sent the event but have not started it. */
+  readonly queuedFor: ReadonlyMap<string, readonly string[]>
+  readonly remains: readonly Remnant[]
+}
+
+function buildReport(
+  { ref, options, search }: ForgetCall,
+  { events, related }: Selection,
+  erasure: Erasure,
+  { queuedFor, remains }: Findings,
+): ForgetReport {
+  const hasOutboxRow = (options.dryRun ? events : erasedEvents(erasure)).some(({ row }) => row !== undefined)
+  const isQueued = [...queuedFor.values()].some((handlers) => handlers.length > 0)
+  const listsEvents =
+    isGroup(ref) || options.related || options.listEvents || options.dryRun || events.length > 1 || isQueued
+
+  return {
+    row: hasOutboxRow ? 'forgotten' : 'not-found',
+    entries: erasure.erased.reduce((sum, { entries }) => sum + entries, 0),
+    messages: erasure.messages,
+    ...(listsEvents && { events: events.map((event) => summarizeEvent(event, queuedFor.get(event.id))) }),
     ...omitUndefined({
       related: undefinedIfEmpty(related),
       remains: undefinedIfEmpty(remains),
       unchecked: undefinedIfEmpty(search.unchecked),
     }),
   }
-
-  const trace = async (): Promise<readonly UnreachableEvent[]> => {
-    if (recipients !== undefined) return findUnreachable(recipients, events)
-    if (!events.some(({ row }) => row?.summary.accepted.length)) return []
-    // This read serves only a warning, so its failure must not fail the erasure.
-    const read = await readRecipients(checked).catch(() => undefined)
-    return read === undefined ? [] : findUnreachable(read, events)
-  }
-
-  return { report, unerased: new Set(unerased.keys()), trace, warnings: [...warnings] }
 }
 
-const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>
-  (row ?? names) !== undefined || ledgerEntries.length + copies.length > 0 || forgotten
+/** `recipients` is undefined if no event was relayed. Some destinations may have accepted an event all the same. */
+async function traceUnreachable(
+  system: CheckedSystem,
+  recipients: Recipients | undefined,
+  events: readonly FoundEvent[],
+): Promise<readonly UnreachableEvent[]> {
+  if (recipients !== undefined) return findUnreachable(recipients, events)
+  if (!events.some(({ row }) => row?.summary.accepted.length)) return []
 
-const hasData = ({ forgotten, row }: FoundEvent): boolean =>
-  row === undefined ? !forgotten : row.summary.forgotten === undefined
+  // This read serves only a warning, so its failure must not fail the erasure.
+  const read = await readRecipients(system).catch(() => undefined)
+  return read === undefined ? [] : findUnreachable(read, events)
+}
