@@ -11,19 +11,46 @@ import { rememberBody } from '../stored-messages/match-copy.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'
 import type { LetterTarget, Resolution, ResolveLetters } from '../stored-messages/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
+import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
+import { consumerPart } from '../wiring/handler-names.ts'
 import { namesakesOf, runsHandler } from '../wiring/namesakes.ts'
 import type { Selector, SelectorOptions } from './choose-letters.ts'
+
+/*
+ * Which ledger rows does `discard` close for a dead letter? That depends on where its SQS message is.
+ *
+ * - Normally the ledger stores the message with the handler's row. That one row is closed.
+ * - The message can also exist only in the DLQ, because an older release sent it or SQS moved it there. It can then be
+ *   for several handlers. Their rows are closed, and each handler without a row gets a closed one, so that a replay
+ *   does not run the event.
+ *
+ * A row can change between the listing and the write. So each write has a predicate `mayClose`, which is asked about
+ * the row as it was last read, and again after a conflict.
+ */
+
+/** What all discards of one command share. */
+type Discarding = {
+  readonly system: CheckedSystem
+  readonly unchecked: SkippedChecks
+  readonly act: HistoryEntry
+  readonly judge: Selector
+  readonly onNewHold: (letter: DeadLetter) => void
+  /** The results of `sampleConsumers` and `readRetention`, by ledger table. Each is read when it is first needed. */
+  readonly consumerSamples: Map<string, Promise<ReadonlySet<string>>>
+  readonly retentions: Map<string, Promise<number>>
+}
 
 const DENIED =
   'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
 
 /**
- * Creates the function that discards dead letters. A ledger row may have changed since it was listed, so right before
- * each write, the function asks `judge` whether the row is still selected. It passes errors to `onError`, so that
- * the other writes of a batch are awaited and reported. If a row has joined a hold since it was listed, `onNewHold` gets
- * it before the write.
+ * Creates the function that discards dead letters. `judge` tells whether the operator's selection includes a row. If a
+ * row has joined a hold since it was listed, `onNewHold` gets it before the write.
+ *
+ * The function does not throw, so that the other writes of a batch are awaited and reported. It passes an error to
+ * `onError`, and gives that dead letter the outcome `left`.
  */
 export function createDiscard(
   { system, unchecked }: SelectorOptions & { readonly unchecked: SkippedChecks },
@@ -32,102 +59,135 @@ export function createDiscard(
   onError: (error: unknown) => void,
   onNewHold: (letter: DeadLetter) => void,
 ): ResolveLetters {
-  const samples = new Map<string, Promise<ReadonlySet<string>>>()
-  const retentions = new Map<string, Promise<number>>()
-
-  const close = async (
-    entry: LedgerEntry,
-    takes: (found: LedgerEntry) => boolean,
-    { mayBeQueued = false }: Pick<DiscardSettings, 'mayBeQueued'> = {},
-  ): ReturnType<typeof discardLedgerEntry> => {
-    const { ledger, row } = entry
-    if (row === undefined && !retentions.has(ledger.tableName)) retentions.set(ledger.tableName, readRetention(ledger))
-    return discardLedgerEntry(entry, act, takes, { keepSeconds: await retentions.get(ledger.tableName), mayBeQueued })
-  }
-
-  /**
-   * Finds the consumer's name as given to `createConsumer`, by sampling its ledger. That name may differ from the one
-   * in the system's configuration.
-   */
-  const consumerNames = async ({ ledger, consumer }: DeadLetter): Promise<readonly string[]> => {
-    if (!samples.has(ledger.tableName)) samples.set(ledger.tableName, sampleConsumers(ledger))
-    const names = [...((await samples.get(ledger.tableName)) ?? [])]
-    const own = names.filter((name) => consumerOf(system, { ledger, name }) === consumer)
-    return own.length > 0 || consumer === undefined ? own : [consumer.name]
-  }
-
-  /** `<consumer>/-` would also stand for the handlers of a namesake, so a consumer that has one lists its own. */
-  const allHandlers = async (letter: DeadLetter, type: string | undefined): Promise<readonly string[]> => {
-    const { consumer } = letter
-    if (consumer?.handlers !== undefined && namesakesOf(system.consumers, consumer).length > 0)
-      return consumer.handlers.filter((name) => runsHandler(consumer, name, type))
-    return (await consumerNames(letter)).map((name) => `${name}/-`)
-  }
-
-  /**
-   * Writes a `discarded` ledger row for each of the message's handlers that has no row yet. If the message names no
-   * handlers, it writes one row under the name `<consumer>/-`, which stands for all handlers of the consumer.
-   */
-  const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: DlqCopy): Promise<void> => {
-    const { handlers, event, hasId } = readDeadLetter(message)
-    // A `discarded` ledger row keeps a replay from running the event. A message that is not an event cannot be
-    // replayed, so it needs no such row.
-    if (event === undefined && !hasId) return
-
-    const names = handlers.length > 0 ? handlers : await allHandlers(letter, event?.type)
-    for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
-      const none = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
-      await ifAllowed(
-        close(none, ({ row }) => row === undefined),
-        DENIED,
-        unchecked,
-      )
-    }
-  }
-
-  const discardCopy = async (letter: DeadLetter, copy: DlqCopy): Promise<Resolution> => {
-    const takes = ({ redrivenAt }: LedgerEntry): boolean =>
-      redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
-    // If SQS itself moved the message to the DLQ, the message does not say which handler failed. Discard it for every
-    // handler of its consumer that has not finished it.
-    const isForIt = (one: LedgerEntry): boolean =>
-      one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
-    for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))
-      if ((await close(one, takes)) === 'refused') return { outcome: 'left' }
-
-    await closeUnstarted(letter, copy)
-    return { outcome: 'done' }
+  const discarding: Discarding = {
+    system,
+    unchecked,
+    act,
+    judge,
+    onNewHold,
+    consumerSamples: new Map(),
+    retentions: new Map(),
   }
 
   const discardOne = async ({ letter, copy }: LetterTarget): Promise<Resolution> => {
-    if (copy !== undefined) return discardCopy(letter, copy)
-
-    const found = await readLedgerEntry(letter.ledger, letter)
-    rememberBody(letter, found)
-
-    const takes = (entry: LedgerEntry): boolean => {
-      const current = storedLetter(system, entry)
-      if (judge(current) !== 'chosen') return false
-
-      if (current.hold !== undefined && current.hold !== letter.hold) onNewHold(current)
-      return true
-    }
-    return {
-      outcome: found !== undefined && (await close(found, takes, { mayBeQueued: true })) === 'closed' ? 'done' : 'left',
+    try {
+      return await (copy === undefined ? discardStored(discarding, letter) : discardOnlyInDlq(discarding, letter, copy))
+    } catch (error) {
+      onError(error)
+      return { outcome: 'left' }
     }
   }
-
-  const leave = (error: unknown): Resolution => {
-    onError(error)
-    return { outcome: 'left' }
-  }
-
-  return (targets) => Promise.all(targets.map((target) => discardOne(target).catch(leave)))
+  return (targets) => Promise.all(targets.map(discardOne))
 }
 
+/** Closes the dead letter's row, unless the row is gone, is no longer selected, or its handler has finished first. */
+async function discardStored(discarding: Discarding, listed: DeadLetter): Promise<Resolution> {
+  const { system, judge, onNewHold } = discarding
+  const entry = await readLedgerEntry(listed.ledger, listed)
+  rememberBody(listed, entry)
+  if (entry === undefined) return { outcome: 'left' }
+
+  // This is also the only place that sees the row right before the write, so it reports a new hold.
+  const mayClose = (latest: LedgerEntry): boolean => {
+    const current = storedLetter(system, latest)
+    if (judge(current) !== 'chosen') return false
+
+    if (current.hold !== undefined && current.hold !== listed.hold) onNewHold(current)
+    return true
+  }
+  const result = await closeRow(discarding, entry, mayClose, { mayBeQueued: true })
+  return { outcome: result === 'closed' ? 'done' : 'left' }
+}
+
+/** Closes the rows of the handlers that the DLQ message `copy` is for. The caller deletes the message. */
+async function discardOnlyInDlq(discarding: Discarding, letter: DeadLetter, copy: DlqCopy): Promise<Resolution> {
+  const { system, judge } = discarding
+
+  // A row with a stored message is a dead letter of its own. Among the others, take the handler's row. If SQS moved the
+  // message to the DLQ, it does not say which handler failed, so also take each row of its consumer that is not dead.
+  const entries = copy.ledgerEntries.filter((entry) => {
+    const hasStoredMessage = entry.parts !== 0
+    if (hasStoredMessage) return false
+    return entry.name === letter.name || (!isDead(entry.row) && consumerOf(system, entry) === letter.consumer)
+  })
+
+  // Someone may have redriven the event. It is then discarded only if the selection includes it as a redriven event.
+  const ifRedriven = { ...letter.item, handler: letter.name, redriven: true } as const
+  const mayClose = ({ redrivenAt }: LedgerEntry): boolean =>
+    redrivenAt === undefined || judge({ item: ifRedriven }) === 'chosen'
+
+  for (const entry of entries)
+    if ((await closeRow(discarding, entry, mayClose)) === 'refused') return { outcome: 'left' }
+
+  await addMissingRows(discarding, letter, copy)
+  return { outcome: 'done' }
+}
+
+/** Writes a `discarded` row for each of the message's handlers that has no row yet. */
+async function addMissingRows(discarding: Discarding, letter: DeadLetter, copy: DlqCopy): Promise<void> {
+  const { handlers, event, hasId } = readDeadLetter(copy.message)
+  // A message that is not an event cannot be replayed, so it needs no row.
+  if (event === undefined && !hasId) return
+
+  const names = handlers.length > 0 ? handlers : await namesForAllHandlers(discarding, letter, event?.type)
+  const missing = names.filter((name) => !copy.ledgerEntries.some((entry) => entry.name === name))
+
+  const mayClose = ({ row }: LedgerEntry): boolean => row === undefined
+  for (const name of missing) {
+    const entry = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
+    await ifAllowed(closeRow(discarding, entry, mayClose), DENIED, discarding.unchecked)
+  }
+}
+
+/**
+ * Returns the row names that cover all handlers of the dead letter's consumer. That is normally `<consumer>/-`. But
+ * that name would also cover the handlers of a namesake, so a consumer that has one lists its own handlers of this
+ * type.
+ */
+async function namesForAllHandlers(
+  discarding: Discarding,
+  letter: DeadLetter,
+  type: string | undefined,
+): Promise<readonly string[]> {
+  const { consumer } = letter
+  if (consumer?.handlers !== undefined && namesakesOf(discarding.system.consumers, consumer).length > 0)
+    return consumer.handlers.filter((name) => runsHandler(consumer, name, type))
+  return (await findConsumerNames(discarding, letter)).map((name) => `${name}/-`)
+}
+
+/**
+ * Finds the consumer's name as given to `createConsumer`, by sampling its ledger. That name may differ from the one in
+ * the system's configuration, which is the fallback.
+ */
+async function findConsumerNames(
+  { system, consumerSamples }: Discarding,
+  { ledger, consumer }: DeadLetter,
+): Promise<readonly string[]> {
+  const sample = consumerSamples.get(ledger.tableName) ?? sampleConsumers(ledger)
+  consumerSamples.set(ledger.tableName, sample)
+
+  const names = [...(await sample)].filter((name) => consumerOf(system, { ledger, name }) === consumer)
+  return names.length === 0 && consumer !== undefined ? [consumer.name] : names
+}
+
+/** Marks a row as discarded, or creates it as such. Only a new row needs the ledger's retention, for its TTL. */
+async function closeRow(
+  { act, retentions }: Discarding,
+  entry: LedgerEntry,
+  mayClose: (latest: LedgerEntry) => boolean,
+  { mayBeQueued = false }: Pick<DiscardSettings, 'mayBeQueued'> = {},
+): ReturnType<typeof discardLedgerEntry> {
+  const { ledger, row } = entry
+  if (row === undefined && !retentions.has(ledger.tableName)) retentions.set(ledger.tableName, readRetention(ledger))
+
+  const keepSeconds = await retentions.get(ledger.tableName)
+  return discardLedgerEntry(entry, act, mayClose, { keepSeconds, mayBeQueued })
+}
+
+/** Returns the consumer names that a sample of the ledger's rows contains. */
 async function sampleConsumers(ledger: LedgerTable): Promise<ReadonlySet<string>> {
   const names = new Set<string>()
-  await scanLedger(ledger, ({ name }) => names.add(name.replace(/\/.*/, '')))
+  await scanLedger(ledger, ({ name }) => names.add(consumerPart(name)))
   return names
 }
 
