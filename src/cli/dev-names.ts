@@ -1,7 +1,6 @@
 import { DEV_VARIABLE } from '../deployment/settings.ts'
 import { queueName } from '../ops/store/sqs-queues.ts'
-import { checkSystem } from '../ops/system.ts'
-import { consumerPart } from '../ops/wiring/handler-names.ts'
+import { checkSystem, consumerPart } from '../ops/system.ts'
 import { readDeployedConsumers } from '../ops/wiring/wiring.ts'
 import type { FoundSystem } from './find-system.ts'
 import type { Io } from './io.ts'

@@ -139,6 +139,9 @@ export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string)
   return { client: dynamo, tableName, clock }
 }
 
+/** Returns the consumer part of a handler name: `shop` for `shop/pay`. */
+export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
+
 /** Whether `name` selects `handler`. For example, both `shop` and `shop/mail` select `shop/mail`. */
 export function selectsHandler(name: string, handler: string): boolean {
   return handler === name || handler.startsWith(`${name}/`)

@@ -3,8 +3,7 @@ import { isName } from '../../event/validate.ts'
 import { checkRef, type EventRef, findRow } from '../../ops/find/find-event.ts'
 import { isInLedger } from '../../ops/find/identify-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../../ops/find/pasted-id.ts'
-import type { CheckedSystem } from '../../ops/system.ts'
-import { consumerPart } from '../../ops/wiring/handler-names.ts'
+import { type CheckedSystem, consumerPart } from '../../ops/system.ts'
 import { usageError } from '../io.ts'
 
 /*

@@ -8,7 +8,7 @@ import type { Selection } from '../selection.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
 import { type DeadItem, rowItem } from '../stored-messages/dead-item.ts'
-import { type CheckedSystem, selectsHandler } from '../system.ts'
+import { type CheckedSystem, consumerPart, selectsHandler } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 
 type SelectContext = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: SkippedChecks }
@@ -36,7 +36,7 @@ export async function identifyDeadRow(
   const item = { ...rowItem(row), id }
 
   const [stated = ''] = item.reason.split(HANDLER_SEPARATOR, 1)
-  const [consumer = ''] = stated.split('/', 1)
+  const consumer = consumerPart(stated)
   const named = valuesOf(select.handler).filter((name) => selectsHandler(consumer, name))
   if (item.handler !== 'worker' || !HANDLER_NAME_PATTERN.test(stated) || named.length === 0)
     return { item, isShared: false }

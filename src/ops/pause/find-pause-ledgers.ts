@@ -2,17 +2,10 @@ import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'
-import { type CheckedSystem, ledgers, selectsHandler } from '../system.ts'
+import { type CheckedSystem, consumerPart, ledgers, selectsHandler } from '../system.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
-import {
-  areDeclared,
-  consumerPart,
-  handlersOf,
-  hasHandler,
-  suggestHandler,
-  undeclaredError,
-} from '../wiring/handler-names.ts'
+import { areDeclared, handlersOf, hasHandler, suggestHandler, undeclaredError } from '../wiring/handler-names.ts'
 import { type DeployedConsumers, readDeployedConsumers } from '../wiring/wiring.ts'
 
 export type KnownNames = WithWarnings & {

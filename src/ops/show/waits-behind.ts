@@ -10,7 +10,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
-import { type CheckedSystem, ledgers, selectsHandler } from '../system.ts'
+import { type CheckedSystem, consumerPart, ledgers, selectsHandler } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { NEEDS_ROWS, retryOf } from './list-retries.ts'
@@ -88,9 +88,7 @@ async function inQueues(
       const queueUrl = queueOf(name)
       const isReached = ledgerEntries.some(
         (one) =>
-          !isFirstClaim(one.row) &&
-          selectsHandler(name.split('/', 1)[0] ?? '', one.name) &&
-          queueOf(one.name) === queueUrl,
+          !isFirstClaim(one.row) && selectsHandler(consumerPart(name), one.name) && queueOf(one.name) === queueUrl,
       )
       if (isReached) continue
       if ((event?.sequence ?? sequence) >= sequence) continue

@@ -3,7 +3,7 @@ import type { LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries
 import { isConsumerWide } from '../consumer-wide.ts'
 import { groupText, listGroups } from '../format.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { consumerPart } from '../wiring/handler-names.ts'
+import { consumerPart } from '../system.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'

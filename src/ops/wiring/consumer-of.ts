@@ -1,7 +1,6 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { queueName } from '../store/sqs-queues.ts'
-import { type ConsumerResources, type OutboxSystem, selectsHandler } from '../system.ts'
-import { consumerPart } from './handler-names.ts'
+import { type ConsumerResources, consumerPart, type OutboxSystem, selectsHandler } from '../system.ts'
 import { namesakesOf, runsHandler } from './namesakes.ts'
 import type { WiredConsumer } from './wiring.ts'
 

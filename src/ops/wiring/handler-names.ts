@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { selectsHandler } from '../system.ts'
+import { consumerPart, selectsHandler } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'
 
@@ -9,9 +9,6 @@ export type WithWarnings = {
   /** Possible mistakes that did not stop the call, such as a misspelled handler name. Absent if there are none. */
   readonly warnings?: readonly string[]
 }
-
-/** Returns the consumer part of a handler name: `shop` for `shop/pay`. */
-export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
 
 /**
  * Returns a consumer's handler names from the deployment's configuration. If that lists none, returns the names that

@@ -5,7 +5,7 @@ import { type Headway, headwayOf, headwayText, reasonOf, stateNameOfRow } from '
 import type { NameInHandler } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
-import { type CheckedSystem, selectsHandler } from '../system.ts'
+import { type CheckedSystem, consumerPart, selectsHandler } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
 import { classifyDelivery, type DeliveryVerdict } from './classify-delivery.ts'
 import {
@@ -17,7 +17,6 @@ import {
   ownLedgerEntries,
   type Subscriber,
 } from './expected-deliveries.ts'
-import { consumerPart } from './handler-names.ts'
 import { type HandlerRecord, isSameEvent, openHandlers } from './handler-records.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
 import type { Rename } from './renames.ts'

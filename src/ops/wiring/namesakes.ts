@@ -1,6 +1,6 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { type ConsumerResources, selectsHandler } from '../system.ts'
+import { type ConsumerResources, consumerPart, selectsHandler } from '../system.ts'
 import { nextHandlers } from './version-history.ts'
 
 /*
@@ -22,7 +22,7 @@ function handlersIn(consumer: NamesakeCandidate, type?: string): readonly string
 }
 
 function nameInCode(consumer: NamesakeCandidate): string | undefined {
-  return handlersIn(consumer)[0]?.split('/')[0]
+  return handlersIn(consumer).map(consumerPart)[0]
 }
 
 /** Returns the namesakes of `consumer` among `all`. A consumer whose handlers are unknown has none. */
@@ -41,7 +41,7 @@ export function namesakesOf<Consumer extends NamesakeCandidate>(
  * several types can share a name, and move separately, so pass `type` if it is known.
  */
 export function runsHandler(consumer: NamesakeCandidate, name: string, type?: string): boolean {
-  const wanted = isConsumerWide(name) ? name.slice(0, -'/-'.length) : name
+  const wanted = isConsumerWide(name) ? consumerPart(name) : name
   return handlersIn(consumer, type).some((handler) => selectsHandler(wanted, handler))
 }
 

@@ -1,6 +1,6 @@
 import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { queueHash } from '../../table/sent.ts'
-import type { CheckedSystem } from '../system.ts'
+import { type CheckedSystem, consumerPart } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import type { ConsumerHistory, SentEvent } from './owed-handlers.ts'
 import { type EventRouting, shareOf } from './shared-ledger.ts'
@@ -54,7 +54,7 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
     // the consumer has run and recorded it. Until then, assume that the consumer owns every row that belongs to no
     // other consumer or worker.
     const isNamed = (handler: string): boolean =>
-      names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
+      names.includes(consumerPart(handler)) || (manifests?.length === 0 && !foreign.includes(consumerPart(handler)))
     const share = shareOf(consumer)
     const owns: Recipient['owns'] = (handler, event) => isNamed(handler) && !share?.isLeft(handler, event)
 
@@ -100,10 +100,8 @@ export function deniedText({ name, ledgerTable }: Pick<Recipient, 'name' | 'ledg
   return `the events of ${name}: that needs dynamodb:Query and dynamodb:BatchGetItem on table ${ledgerTable}`
 }
 
-const consumerIn = (handler: string): string => handler.slice(0, handler.indexOf('/'))
-
 function namesOf({ name, manifests = [], handlers = [] }: WiredConsumer): readonly string[] {
-  const known = [...manifests.map((one) => one.name), ...handlers.map(consumerIn)]
+  const known = [...manifests.map((one) => one.name), ...handlers.map(consumerPart)]
   return known.length === 0 ? [name] : [...new Set(known)]
 }
 

@@ -1,5 +1,5 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { consumerPart } from './handler-names.ts'
+import { consumerPart } from '../system.ts'
 import { historyOf } from './version-history.ts'
 
 /** Two names that may belong to one handler. `other` has received an event that `name` has not finished. */

@@ -5,7 +5,14 @@ import { type Manifest, readManifests } from '../../ledger/manifests/dynamo-mani
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { readRoutes } from '../store/dynamo-routes.ts'
-import { type CheckedSystem, type ConsumerResources, ledgerNamed, ledgers, selectsHandler } from '../system.ts'
+import {
+  type CheckedSystem,
+  type ConsumerResources,
+  consumerPart,
+  ledgerNamed,
+  ledgers,
+  selectsHandler,
+} from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { namesakesOf } from './namesakes.ts'
 
@@ -124,7 +131,7 @@ function ownManifests(
     queueUrl !== undefined && isSameQueue(queueUrl, one.queueUrl)
   const names = new Set([
     consumer.name,
-    ...(consumer.handlers ?? []).map((handler) => handler.slice(0, handler.indexOf('/'))),
+    ...(consumer.handlers ?? []).map(consumerPart),
     ...all.filter((manifest) => isOn(manifest, consumer)).map(({ name }) => name),
   ])
   const isFormer = (manifest: Manifest): boolean =>
@@ -149,7 +156,7 @@ function declaredVersion(
   { handlers = [], takes = {}, decodeFirst }: ConsumerResources,
   lastRun: Manifest | undefined,
 ): Manifest | undefined {
-  const [name] = handlers[0]?.split('/') ?? []
+  const [name] = handlers.map(consumerPart)
   if (name === undefined || !handlers.every((one) => selectsHandler(name, one) && Object.hasOwn(takes, one)))
     return undefined
 

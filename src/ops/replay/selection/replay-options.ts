@@ -8,7 +8,7 @@ import { checkOneOrMany, type OneOrMany, valuesOf } from '../../one-or-many.ts'
 import { PER_SECOND } from '../../pace.ts'
 import type { ProgressOptions } from '../../progress.ts'
 import type { ScanConsent } from '../../store/scan.ts'
-import type { CheckedSystem } from '../../system.ts'
+import { type CheckedSystem, consumerPart } from '../../system.ts'
 import { readEventList, textOfRef } from './event-list.ts'
 
 export type ReplayOptions = ProgressOptions &
@@ -226,7 +226,7 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
     Array.isArray(handlers) && handlers.every((name) => typeof name === 'string' && HANDLER_NAME_PATTERN.test(name))
   if (!named || handlers.length === 0 || handlers.length > MAX_HANDLERS)
     throw invalidSetting('handlers', `must name 1–${MAX_HANDLERS} handlers, each as "consumer/handler"`)
-  const names = new Set(handlers.map((name) => name.split('/', 1)[0]))
+  const names = new Set(handlers.map(consumerPart))
   if (names.size > 1)
     throw invalidSetting('handlers', 'must all belong to one consumer, because its queue gets the events')
 }
