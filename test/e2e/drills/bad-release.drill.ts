@@ -113,7 +113,7 @@ async function openIncident(services: Record<string, Service>) {
     copies: () => read('copies.txt').split('\n').slice(0, -1),
     listCopies,
     discardCopies,
-    /** Follows steps 1 and 2 of "Events are duplicates", for `order.paid` and these types of follow-up events. */
+    /** Follows steps 2, 3 and 6 of "Events are duplicates", for `order.paid` and these types of follow-up events. */
     repairDuplicates: async (flags: string, ...followUps: string[]) => {
       await follow('search', { 'order.paid': ['order.paid', ...followUps].join(' --type ') })
       const listed = await listCopies(flags)
