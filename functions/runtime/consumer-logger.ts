@@ -7,8 +7,8 @@ import { createReplacer, serializableFields } from '../../src/base/serializable.
 import { isError } from '../../src/base/thrown.ts'
 
 /*
- * What is written for a field of a log call? An error, at any depth, is reduced by `describe`. For everything else, the
- * first rule that applies decides.
+ * What is written for a field that a log call passes after its message? `describe` reduces each error, at any depth.
+ * For everything else, the first rule that applies decides.
  *
  *   1. The field can be serialized, and has no stream or fetch `Request` in it.    as it is
  *   2. It is circular, but has no request, stream or HTTP headers in it.           Powertools cuts its cycles
@@ -36,7 +36,10 @@ export class ConsumerLogger extends Logger {
     return super.createAndPopulateLogItem(level, input, extra.map((one) => this.writable(one)) as LogItemExtraInput)
   }
 
-  /** Applies rule 3 as the default logger does. Powertools would only cut a request's cycles, and write its headers. */
+  /**
+   * Applies rule 3 as the default logger does. Powertools would only cut a request's cycles, and write all its headers.
+   * Cutting cycles is enough for the user's own circular objects, so they stay (rule 2).
+   */
   private writable(fields: unknown): unknown {
     try {
       // Only a test of rule 1. It throws on a cycle, a stream, a fetch `Request` or a getter that throws.

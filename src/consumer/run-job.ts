@@ -18,7 +18,7 @@ import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
  *
  *   1. No handler takes the type, but a new version of the consumer still may.    retry
  *   2. The handler has ignored its timeout, and the invocation is stopping.       retry
- *   3. The event has to wait, or is a suspect.                                    retry
+ *   3. `outcome` asks for another delivery, or the event is a suspect.            retry
  *   4. It is a dead letter, from this attempt or an earlier one.                  dead
  *   5. Otherwise.                                                                 done
  */

@@ -12,7 +12,7 @@ import type { DeliveryResult, DispatchRun } from './run.ts'
  *   1. A destination that does not accept a row gets no later one. `sendInOrder` adds it to `heldBack`.
  *   2. A rejection holds it back only until that is stored: by `settleInOrder` as a dead letter, or by `sendAhead` on
  *      the pending row. Both then take it out of `heldBack`.
- *   3. Rows settle in order. At the first row that stays pending, `settleInOrder` sets `blocked` for good.
+ *   3. Rows settle in order. At the first row that stays pending, `settleInOrder` sets `blocked`, which stays set.
  *   4. From then on, `sendAhead` serves the destinations that are not held back, but settles no row.
  *
  * See "One destination is down" in docs/internals/relay.md.
@@ -148,7 +148,7 @@ async function sendAhead(
       // again, and the destination might then accept it out of order.
       if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
       sendState.heldBack.delete(name)
-      // This adds to the `answers` that both loops have yet to read, so they also meet any further rejection.
+      // This adds answers to the later rows, so the loops will also see a further rejection.
       await sendToAll(run, sendState, rows, notAfter)
     }
   }

@@ -29,7 +29,7 @@ import type { RowResult } from './visit.ts'
  *
  *   1. `claimRow` asks for a claim in isolation only while no claim is `open`. Otherwise the ledger answers `suspect`.
  *   2. `answer` then reserves the row, and remembers it in `suspect`, unless another process has reserved it first.
- *   3. `claim` takes no further events until all open claims have ended or expired. It keeps the row reserved.
+ *   3. `claim` takes no further events until all open claims have ended or expired. Its calls renew the reservation.
  *   4. `findWork` then yields the suspect before any other work, and its claim becomes `single`.
  *   5. `claim` takes no further events while `single` is open.
  *

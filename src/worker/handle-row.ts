@@ -30,7 +30,8 @@ import { type RowResult, SLICE_MS } from './visit.ts'
  *   3. The other handlers (`next`) run one after another, normally beside other rows (`lock.shared`).
  *   4. If the event is a suspect, they run `alone` instead (`lock.exclusive`). Normally the process first `reserves`
  *      the row, so that only one process stops its other work.
- *   5. While a handler has more pages, all that are due run again, beside other rows, until other work needs the slot.
+ *   5. While a handler has more pages, it runs again, and so does any other handler whose retry is due. These runs are
+ *      never alone. They stop once the time slice is used up and other work waits.
  *   6. `decideRow` turns the outcomes into the row's result.
  *
  * `isOwner` becomes true once this process has reserved the row, or may have claimed the event. Other processes may

@@ -17,7 +17,8 @@ import { firstRowOf, type StallTracker, type WorkUnit, workName } from './stalls
  *   3. Reading ahead in each *long* shard, which is one with further pages: its newest entries, and then the pages
  *      after `seenUpTo`. This happens only if the first two places have little ready work, or most work has stalled.
  *
- * See "Polling" in docs/internals/workers.md.
+ * Without reading ahead, one group's backlog could hide other events behind hundreds of pages. See "Polling" in
+ * docs/internals/workers.md.
  */
 
 /**

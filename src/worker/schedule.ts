@@ -19,7 +19,8 @@ import { firstRowOf, type WorkUnit, workName } from './stalls.ts'
  *
  *   1. The `due` of its first row is so far ahead that the wait is firm (`isFirm`).
  *   2. This process has just made it wait (`until`). That holds it back for at most `SHORT_WAIT_MS`.
- *   3. It is a group in a firm wait (`laterRowsUntil`). The waiting row or an earlier one ends that wait if it is due.
+ *   3. It is a group in a firm wait (`laterRowsUntil`), and the poll shows neither the waiting row nor an earlier one
+ *      as due. The group's later rows still look due, but must not end that wait.
  *
  * `kept` brings work back that the GSI would show too late, because its wait was not written, or because the poller has
  * read past it. A visit takes its work out of both maps.
@@ -156,7 +157,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
         if (unwritten !== undefined && (await write(unwritten, entry.due)) === 'failed') kept.clear()
       }),
     reserve: async (row) => {
-      // A reservation is only a postponed `due`. Of several processes that have read the same `due`, one can change it.
+      // A reservation postpones `due`. If several processes have read the same `due`, only one of them can change it.
       const until = clock.now() + reservationMs
       if (isDueAt(row.due ?? 0, clock.now()) && (await write(row, until, exactDue(row))) !== 'stale') return true
       skip(row, until)

@@ -9,8 +9,8 @@ import type { Schedule } from './schedule.ts'
 import { type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
 /*
- * Which rows does one visit handle? It goes through them in order, until none is left, one has to wait, or the time
- * slice ends.
+ * Which rows does one visit handle? It goes through them in order, until none is left, one has to wait, or its time
+ * slice is used up while other work waits.
  *
  * This is the only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or
  * dead. They see the handlers as a destination that either takes a row or leaves it `unsent`.

@@ -8,11 +8,11 @@ import { usageError } from '../io.ts'
 
 /*
  * Tells the arguments of `replay` apart. Those that are not handlers are *names*: either event ids, or a source and its
- * keys. Their form can be the same, so `readRefs` also looks into the tables. The first rule that applies decides.
+ * keys. Both can look the same, so `readRefs` also reads the tables. The first rule that applies decides.
  *
  *   1. There is only one name, or the first is a UUID or not a valid source.                         ids
  *   2. Read as a source and keys, they find an outbox row.                                           keys
- *   3. Some name is a UUID, or the first can be the beginning of one, or is an id in the ledger.     ids
+ *   3. Some name is a UUID. Or the first is an id in the ledger, or can be the start of a UUID.      ids
  *   4. Every name has a slash, like the `source/id` of foreign events: `billing/17 billing/18`.      ids
  *   5. Otherwise.                                                                                    keys
  */

@@ -130,7 +130,7 @@ type LowestPending = Pick<StartRows, 'ahead'> & { readonly lowest: ParsedGroupRo
  *
  * While one destination is down, every new row stays pending, so that search would get longer and longer. It may
  * therefore stop early, and return `best`: the row that lists the most destinations as up to date, if there is one.
- * See "One destination is down" in docs/internals/relay.md.
+ * Sending to those destinations resumes at that row. See "One destination is down" in docs/internals/relay.md.
  */
 async function searchBelow(
   run: DispatchRun,

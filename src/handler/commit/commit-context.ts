@@ -22,8 +22,8 @@ import { logSkipped, skippedResult } from './skipped-events.ts'
  *   1. `start` rejects a call after the timeout, after the handler has ended, after a successful commit, or during
  *      another one. Such a call leaves `state` as it is.
  *   2. Any other call resets `state`, and `run` sets it to that call's outcome.
- *   3. A failure that the handler never awaited must not end in success. It makes the next commit fail (`checkOthers`),
- *      and turns the state `open` into `refused` (`end`).
+ *   3. If a call fails and the handler never awaits it, the attempt must not succeed. So `checkOthers` fails any commit
+ *      that has yet to be sent. `end` turns the state `open` into `refused`, unless the failure is the timeout.
  *
  * `answers` are the promises that the handler got. `unanswered` are the commits that may have been written, although
  * DynamoDB did not confirm it.

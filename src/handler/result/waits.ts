@@ -19,13 +19,14 @@ const SHARED_RECEIVES = 470
 const TURN_RECEIVES = 10
 
 /**
- * Returns the step of the exponential backoff, starting at 1.
- * Pass `claim` if the handler requested or caused the delay.
+ * Returns the step of the exponential backoff, starting at 1. Pass `claim` if the handler requested or caused the
+ * delay.
  *
  * The step should grow only with failures, but SQS also redelivers a message for other reasons. So it depends on how
  * the event has arrived:
  *
- * - With its own message: the receive count, less the receives for earlier pages and for a rate limit.
+ * - With its own message: the receive count, minus the receives for earlier pages. A rate limit subtracts
+ *   `TURN_RECEIVES` too.
  * - In a worker, which has no receive count: `runs`, the handler's calls since its last committed page.
  * - Parked, on a message that it shares with its group: `runs`, or the receives beyond `SHARED_RECEIVES` if those are
  *   more. Without `claim`, the message counts as its own.

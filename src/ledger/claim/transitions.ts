@@ -55,12 +55,13 @@ import type { Claim, ClaimedState, ClaimRequest, ExhaustedRow, Failure } from '.
  * Each write is conditional on the token and status that were last read, so a stalled process or an operator with stale
  * data changes nothing.
  *
- * A write lists only what changes. An absent attribute keeps its stored value, undefined removes it, and null is stored
- * but read as missing. A PartiQL write (`LedgerWrite`) removes only the GSI key `openShard`, and uses null for the
- * rest, because DynamoDB and its emulators differ in how one statement removes several attributes.
+ * In a write, an absent attribute keeps its stored value, undefined removes it, and null is stored but read as missing.
+ * A PartiQL write (`LedgerWrite`) removes only the GSI key `openShard`, and uses null for the rest, because DynamoDB
+ * and its emulators differ in how one statement removes several attributes.
  *
  * `status: 'failed'` stands for four states. The row is `exhausted` if `due` is `NEVER_DUE`, `parked` if `due` is 0 and
- * it has a `position`, `waiting` if it has `waits`, and otherwise `retrying`.
+ * it has a `position`, `waiting` if it has `waits`, and otherwise `retrying`. `toWithdrawn` uses this status too, for
+ * a row that counts as missing.
  */
 
 /** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
@@ -269,7 +270,8 @@ function listed(
  * 1. The row has expired, or belongs to an earlier event with the same id: reset how it waited and ended, and also its
  *    errors, follow-up events, `finished` and cursor.
  * 2. It is unfinished: reset nothing.
- * 3. It is done: reset only how it waited and ended. If it was ever handled, set `finished`, and drop the cursor.
+ * 3. It is done: reset how it waited and ended. Set `finished` if the handler has ever finished the event. Keep the
+ *    cursor only if the row is closed, and the handler has never finished the event.
  */
 function reopened(row: LedgerRow, now: number, life = 0): Item {
   const ended = { closed: null, since: null, waits: null, ...(row.deferral && { deferral: null }), ...UNLISTED }

@@ -19,11 +19,12 @@ import { ignores } from '../wiring/version-history.ts'
  *
  *   1. `open`: each unfinished row of the event.
  *   2. `notStarted`: a new row for each handler that is expected to run the event (`owed`), and has no open row.
- *   3. `further`: a new row for any other handler that takes, may take or once took the type (`known`). It must have no
- *      row yet, and its consumer must be awaited, or still be able to get the message.
+ *   3. `further`: a new row for any other handler without a row that takes, may take or once took the type (`known`).
+ *      This applies only if its consumer is awaited, or if the message can still reach it (`mayStillGet`).
  *
- * A consumer is *awaited* if one of its handlers falls under rule 1 or 2. If it is unclear where the event went, all
- * are. A row under rule 3 is a precaution, unless its handler takes the type today and its consumer is awaited.
+ * A consumer is *awaited* if one of its handlers falls under rule 1 or 2. If it is unclear where the event went, every
+ * consumer is awaited. A row under rule 3 is a precaution, unless its handler takes the type today and its consumer is
+ * awaited.
  */
 
 type Handler = Pick<LedgerEntry, 'name' | 'ledger'>

@@ -11,9 +11,9 @@ import { type Recipient, readRecipients } from '../wiring/recipients.ts'
  * In which DLQs may a delayed message be a copy of an erased event? SQS does not show such a message, so the answer is
  * inferred from the tables. *Suspect* here has nothing to do with crashes. A consumer's DLQ is suspect in four cases:
  *
- *   1. IAM denies reading its ledger.
+ *   1. IAM denies reading its ledger, or the consumers cannot be read at all.
  *   2. One of its handlers has yet to finish the event. A scheduled event does not count.
- *   3. One of its ledger rows may have been a dead letter lately (`mayHaveDied`).
+ *   3. One of its ledger rows for the event is not handled, or may have been a dead letter lately (`mayHaveDied`).
  *   4. The event was sent to it, but it has neither a ledger row for the event nor a manifest.
  */
 

@@ -164,7 +164,8 @@ function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBack
 
   // All stale events need a new turn. For the queued ones, take the lower of two upper bounds:
   // - The queued events of all handlers run before this handler's last one.
-  // - Groups alternate. Each queued event of this handler waits for one event of each waiting group of the `others`.
+  // - Groups alternate. Each queued event of this handler waits for at most one event of each group that waits in
+  //   another handler. `others` counts those groups, by their waiting events.
   const others = reserved + returning - limitBacklog.waiting.length - stale.length
   const turns = returning + Math.min(queuedTurns(sharing), queued * (1 + others))
   const pickedUp = stale.reduce((last, { row }) => Math.max(last, Math.min(lastDue(row), now + PICK_UP_MS)), now)

@@ -18,8 +18,9 @@ import { explainInvalid, explainNoResponse, explainRefusal, tablesOf } from './e
  *   1. DynamoDB has canceled it: `decideCancellation` decides from the reasons. If they show too little (`look`), the
  *      rows are read, and it decides again. `change` and `again` lead to a retry, and most other kinds are final.
  *   2. DynamoDB calls it invalid: throw.
- *   3. The failure can pass, like throttling or a missing response: retry the same actions.
+ *   3. The failure is transient, like throttling or a missing response: retry the same actions.
  *   4. No retry will follow, but a request may have been committed: `resolveUnknownOutcome` reads the rows.
+ *   5. No retry will follow, and no request can have been committed: the outcome is `busy` or `unavailable`.
  *
  * A *row* here is one action on the outbox table. `holds` is its role (`RowAction`), and `found` is what the table has
  * at its key (`RowAtKey`). `found` is undefined until DynamoDB's error or a read has shown it.
