@@ -193,7 +193,8 @@ function checkCall(
   givenOptions: ForgetOptions,
   resumption: Resumption,
 ): ForgetCall {
-  const options = readOptions('forget', givenOptions, OPTIONS)
+  // The steps read the options after their requests, when the caller may have reused its object.
+  const options = { ...readOptions('forget', givenOptions, OPTIONS) }
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
   const system = checkSystem('forget', givenSystem)

@@ -37,6 +37,23 @@ it('`forget` reports data in the queue until the consumer has received the messa
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
 })
 
+it('`forget` ignores a change of its options during the call', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  const [id] = await shop.order(['k'])
+  const options = { ...ANN, dryRun: true, undelivered: false }
+
+  const planning = forget(shop.system, K, options)
+  options.dryRun = false
+  expect(await planning).toMatchObject({ row: 'forgotten', events: [{ id }] })
+
+  const erasing = forget(shop.system, K, options)
+  options.undelivered = true
+  await erasing
+  expect(shop.rows.get(id, '! forgotten')).toHaveProperty('forgotten')
+  expect(shop.rows.get(id, '! forgotten')).not.toHaveProperty('undelivered')
+})
+
 it('`forget` warns that the relay may still send an event it has already read', async () => {
   const shop = openWiredShop()
   await shop.write({ key: 'k', data: 'secret' })
