@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { NewEvent } from '../../../../src/event/event.ts'
+import { pageKey } from '../../../../src/ledger/format/items.ts'
 import { NEVER_EXPIRES } from '../../../../src/ledger/format/ledger-row.ts'
 import { sampleRetention } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../../src/ops/index.ts'
@@ -149,6 +150,20 @@ describe('`forget --related` after ledger rows have expired', () => {
     await shop.order([1], 'zoë')
     await pass(shop, 40 * DAY)
     expect(await uncheckedOn(shop)).toContain(idOf(shop, 'reminder'))
+  })
+
+  it("warns about a timer of an early page once that page's list of follow-up events has expired", async () => {
+    const shop = openWiredShop()
+    const events = [order({ key: 'reminder', deliverAt: shop.clock.now() + 90 * DAY })]
+    shop.handle = ({ ctx }) => ctx.commit([], ctx.cursor === undefined ? { events, next: 2 } : {})
+    const [id] = await shop.order([1], 'zoë')
+    const plan = (ref: typeof GROUP) => forget(shop.system, ref, { ...ALL, dryRun: true })
+    expect(await plan(GROUP)).not.toHaveProperty('unchecked')
+
+    const pages = pageKey({ id, name: 'c/pay' }, '').pk
+    for (const { pk, sk } of shop.rows.items()) if (pk?.S === pages) shop.rows.delete(pages, sk?.S)
+    expect((await plan(GROUP)).unchecked?.join()).toContain(idOf(shop, 'reminder'))
+    expect(await plan({ ...GROUP, group: 'nobody' })).not.toHaveProperty('unchecked')
   })
 
   it('warns about a dead letter that may be a follow-up event', async () => {
