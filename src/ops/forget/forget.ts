@@ -354,7 +354,7 @@ function resumeGroups(
   })
 }
 
-/** Returns the event's dead or parked messages that the ledgers store. `parts` is 0 for an entry without one. */
+/** Returns the event's messages that the ledgers store. `parts` is 0 for an entry without one. */
 function storedLettersOf(system: CheckedSystem, { ledgerEntries }: FoundEvent): readonly DeadLetter[] {
   return ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(system, entry))
 }

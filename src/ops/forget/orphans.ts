@@ -26,7 +26,7 @@ import { ifAllowed } from '../unchecked.ts'
  *   2. The chain has been followed for `MAX_STEPS` causes, as with a recurring timer.       orphan
  *   3. No ledger has its cause, and the cause's row may have expired.                       orphan
  *   4. No ledger has its cause, which presumably belongs to another service.                unrelated
- *   5. Its cause is being erased, and its handler works in pages.                           orphan
+ *   5. Its cause is being erased, and was handled in pages.                                 orphan
  *   6. Its cause has no cause of its own, so the chain is complete.                         unrelated
  *   7. Otherwise, continue with its cause.
  *
