@@ -102,6 +102,13 @@ async function openIncident(services: Record<string, Service>) {
       const { code, words } = await paste(`npx dynamodb-outbox ${quoted(start).replace(/<ids?>/, ids.join(' '))} --yes`)
       expect(code, words).toBe(0)
     },
+    /** Runs a search that stands inside a sentence, and reads the file in which it saves the events. */
+    searchQuoted: async (start: string): Promise<SearchedEvent[]> => {
+      const command = quoted(start)
+      const { code, words } = await paste(`npx dynamodb-outbox ${command}`)
+      expect(code, words).toBe(0)
+      return JSON.parse(read(command.split(' > ')[1] ?? '')).events
+    },
     /** Reads the state of an event in the outbox table, as `show` prints it. */
     isRelayed: async (id: string) => /\brelayed\b/.test((await paste(`npx dynamodb-outbox show ${id}`)).words),
     has: (file: string) => existsSync(join(folder, file)),
@@ -237,6 +244,35 @@ it('stops unwanted events in two consumers, a held group and a begun fan-out, an
   expect(words).toContain('mail/notify: 3 discarded, 4 handled shop/send-invoice: 3 discarded, 4 handled')
   expect(words).toContain(`outbox table ${incident.system.outboxTable}`)
   expect(words).not.toMatch(/paused|dead letter/)
+})
+
+it('brings back the follow-up event that a good event shares with an unwanted one', async () => {
+  const sent: unknown[] = []
+  const welcome = on('order.paid', 'send-invoice', (event, ctx) => {
+    const key = `welcome/${event.group}`
+    return ctx.commit([], { events: [{ source: 'shop', type: 'mail.requested', key, data: event.group }] })
+  })
+  const send = on('mail.requested', 'send', ({ data }) => void sent.push(data))
+  const incident = await openIncident({ shop: { handlers: [welcome] }, mail: { handlers: [send] } })
+  await incident.each('pause', 'mail/send')
+  incident.skipTo(incident.from + MINUTE)
+  for (const group of ['ana', 'bob']) await incident.paid('wrong', { group, currency: 'CHF' })
+  await incident.paid('good', { group: 'ana' })
+  await incident.run()
+
+  await incident.follow('search')
+  await incident.follow('select unwanted')
+  const followUps = await incident.searchQuoted('search --source shop --type mail.requested --scan ')
+  const shared = followUps.find(({ key }) => key === 'welcome/ana')?.id ?? ''
+  await incident.confirm('discard unwanted')
+  await incident.each('resume', 'mail/send')
+  await incident.run(HOUR)
+  expect(sent).toEqual([])
+
+  expect(await incident.isRelayed(shared)).toBe(true)
+  await incident.followQuoted('replay <id> ', shared)
+  await incident.run(HOUR)
+  expect(sent).toEqual(['ana'])
 })
 
 it('runs one copy of each duplicate in each handler, also if a later copy has run or begun', async () => {
@@ -516,11 +552,15 @@ it.each([
       await incident.fireTimers()
     }
 
-    await incident.follow('search', { 'order.paid': 'order.late' })
-    expect(incident.events().map((event) => event.state)).toEqual(['relayed', state])
-    const [original, duplicate = ''] = incident.events().map(({ id }) => id)
-    await incident.follow('list duplicates')
-    expect(incident.copies()).toEqual([])
+    await incident.follow('search', { 'order.paid': 'order.paid --type order.late' })
+    expect((await incident.listCopies(ANY_GROUP)).code).toBe(0)
+    const timers = await incident.searchQuoted('search --source shop --type order.late ')
+    expect(timers).toMatchObject([
+      { timer: name.timer, state: 'relayed' },
+      { timer: name.timer, state },
+    ])
+    expect(incident.copies()).toEqual([`shop/send-invoice ${timers[1]?.cause} handled`])
+    const [original, duplicate = ''] = timers.map(({ id }) => id)
     await incident.followQuoted('discard <id> ', duplicate)
     if (cancels)
       expect(await incident.outbox.transact({ cancels: [name] })).toMatchObject({ cancels: [{ status: 'canceled' }] })
@@ -1087,13 +1127,14 @@ it('restores the keyed follow-up event of a wrong timer that one handler had run
 
   await incident.follow('select timers')
   expect((await incident.confirm('discard timers')).words).toContain('discarded too: 2 mail.requested')
+  const followUps = await incident.searchQuoted('search --source shop --type mail.requested --data ')
+  const keyed = followUps.filter(({ key }) => key !== undefined)
+  expect(keyed).toMatchObject([{ handlers: [{ name: 'mail/send', state: 'discarded' }] }])
+  expect((await incident.paste(`npx dynamodb-outbox show ${keyed[0]?.id}`)).words).toContain('wrong time')
   await incident.each('resume', 'mail')
   await fire(incident.to)
   expect(sent).toEqual(['without a key'])
 
-  await incident.follow('search', { 'order.paid': 'mail.requested' })
-  const keyed = incident.events().filter(({ key }) => key !== undefined)
-  expect(keyed).toMatchObject([{ handlers: [{ name: 'mail/send', state: 'discarded' }] }])
   await incident.followQuoted('replay <id> ', keyed[0]?.id ?? '')
   await incident.run(HOUR)
   expect(sent).toEqual(['without a key', 'with a key'])
