@@ -17,6 +17,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '703e9abe': [],
   e3b06db5: [],
   ac1fe2be: [],
+  '78e3788e': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],

@@ -28,6 +28,7 @@ const COMMITS = new Map([
   ['703e9abe', '703e9abec7f4e2566123ada3a2bee8bdec8b41b2'],
   ['e3b06db5', 'e3b06db5dd5a370e3d1fa482be52abdb4f3186df'],
   ['ac1fe2be', 'ac1fe2be9b5cb51db3604c702532033fb599205d'],
+  ['78e3788e', '78e3788eba1a875021a2a19e4296ddc94a98114f'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
