@@ -137,7 +137,7 @@ function withWaits(backlog: LimitBacklog, waits: PlannedWaits, { queues, waiting
   const isCurrent = isSameRate(backlog.limit, waits.limit)
   return {
     ...backlog,
-    waits: joinWaits(waits, backlog.waits === undefined ? [] : [backlog.waits], backlog.limit),
+    waits: joinWaits(waits, backlog.waits ? [backlog.waits] : [], backlog.limit),
     waiting: isCurrent ? [...backlog.waiting, ...events] : backlog.waiting,
     stale: isCurrent ? backlog.stale : [...backlog.stale, ...events],
     queue: queues.find((queue) => queue.planned?.includes(waits)),
