@@ -8,13 +8,16 @@ import { through } from '../../support/faults/through.ts'
 import { startSystem } from '../../support/setups/system.ts'
 import { ROOT } from './kit.ts'
 
-/** Serves the read-only console of a shop. Each scan of the console first waits for `faults.beforeScan`. */
+/**
+ * Serves the read-only console of a shop. Each scan of a check first waits for `faults.beforeScan`. The page can refresh
+ * its status at any time, so the status's scan of the GSI does not.
+ */
 export async function serveShop(pay: () => void = () => {}) {
   const { client } = createFakeDynamo()
   const world = await startSystem(client, { shop: { handlers: [on('order.placed', 'pay', pay)] } })
   const faults = { beforeScan: (): unknown => undefined }
-  const dynamo = through(client, async ({ name }, send) => {
-    if (name === 'Scan') await faults.beforeScan()
+  const dynamo = through(client, async ({ name, input }, send) => {
+    if (name === 'Scan' && 'Segment' in input) await faults.beforeScan()
     return send()
   })
 
