@@ -14,6 +14,22 @@ const PAGE = 'guides/changes.md'
 const release = (shop: Shop, more: readonly Handler[], options = {}): Promise<void> =>
   shop.deploy({ consumers: { shop: { handlers: [shop.app.charge(), shop.app.remind(), ...more] } } }, options)
 
+it('the dry run for missed events names the group of a keyed event only with --json', async () => {
+  const shop = openShop(SEED)
+  shop.traffic.isOn = false
+  await shop.place('customer-9', 'missed')
+  await untilSent(shop)
+  await release(shop, [shop.app.confirm(), shop.app.handler('order.placed', 'send-confirmation')])
+
+  const page = await shop.read(`${PAGE}#send-missed-events`)
+  page.says('With `--json`, it lists the groups')
+  const { out } = await page.peek('replay')
+  expect(out).toContain(idOf(shop, 'missed'))
+  expect(out).not.toContain('customer-9')
+  const { events } = await shop.json('replay --missing --source shop --handler shop/send-confirmation --from 2h --scan')
+  expect(events).toMatchObject([{ id: idOf(shop, 'missed'), group: 'customer-9' }])
+})
+
 describe('a handler has paid and then thrown, two days before the recovery from a rollback', () => {
   async function recover(discardsUnder?: string): Promise<string[]> {
     const shop = openShop(SEED)
