@@ -65,12 +65,13 @@ async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap'
   if (mistake !== 'late redrive') await redrive()
   const page = await shop.read(SECTION, { 'shop/': 'jobs/', '--handler': `${where} --handler` })
   page.says('Stop all old workers before you start a new one')
-  page.says('stop its producers first, and wait until `status` shows no rows for workers')
+  page.says('stop its producers, and wait until `status` shows 0 rows for `workers`')
   if (mistake === 'busy') await shop.place(undefined, 'last')
   shop.traffic.isOn = false
   await shop.pass(15_000)
   if (mistake !== 'busy') expect((await shop.type(`status ${where}`, 'any')).words).toContain('workers jobs 0 rows')
   if (mistake !== 'overlap') await shop.perform(stopOld)
+  page.says('Then start their producers again')
   shop.traffic.isOn = true
   await shop.pass(3000)
   const stopNew = start('send-confirmation')
