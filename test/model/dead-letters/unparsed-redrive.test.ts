@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/message.ts'
-import { redrive, replay, type Selection } from '../../../src/ops/index.ts'
-import { asks, followedBy } from '../../support/faults/wire.ts'
-import { ANN, HOUR, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { discard, redrive, replay, type Selection } from '../../../src/ops/index.ts'
+import { asks, followedBy, unanswered } from '../../support/faults/wire.ts'
+import { ANN, HOUR, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const working: Decode = (key) => ({ id: key, key, source: 'old', type: 'order.placed', data: null })
 const byMessageId: Decode = (key, { messageId: id }) => ({ id, key, source: 'old', type: 'order.placed', data: null })
@@ -151,6 +151,68 @@ describe('a message that `decode` could not read', () => {
     shop.deploy()
     if (redrivesFirst) await redriveAndRun(shop, { handler: 'c/-' })
     shop.deploy({ names: ['send', 'pay'] })
+    await redriveAndRun(shop)
+    expect(shop.done).toEqual(done)
+    expect(await shop.listed()).toEqual([])
+  })
+})
+
+describe('if `redrive` gets no answer from SQS, which has accepted the message,', () => {
+  async function redriveUnanswered(shop: WiredShop): Promise<void> {
+    shop.operator.once(asks('SendMessage'), unanswered)
+    await expect(redrive(shop.system, { ...ANN, select: { all: true } })).rejects.toThrow()
+    await shop.run(HOUR)
+  }
+
+  /** `decode` has thrown for a redrive of `pay`, and works again for the next one. */
+  async function sendUnparsedRedrive(decode: Decode): Promise<WiredShop> {
+    const shop = await openDead(decode)
+    shop.deploy({ decode: throwing })
+    await redriveAndRun(shop)
+    shop.deploy()
+    await redriveUnanswered(shop)
+    expect(shop.done).toEqual(['mail a', 'pay a'])
+    expect(await shop.listed()).toHaveLength(1)
+    return shop
+  }
+
+  it('the consumer closes a dead letter whose first delivery and redrive it could not read', async () => {
+    const shop = openWiredShop({ decode: throwing })
+    shop.fix()
+    shop.send('a', 'g')
+    await shop.run()
+    await redriveAndRun(shop)
+
+    shop.deploy({ decode: byMessageId })
+    await redriveUnanswered(shop)
+    expect(shop.done).toEqual(['pay a'])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('the consumer closes the dead letter of an event that has died under two SQS message ids', async () => {
+    const shop = await openDead(byMessageId)
+    shop.failOnly('pay a')
+    await redriveAndRun(shop)
+
+    shop.fix()
+    await redriveUnanswered(shop)
+    expect(shop.done).toEqual(['mail a', 'pay a'])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('an unparsable redrive stays listed, and its next redrive is dropped as a duplicate', async () => {
+    const shop = await sendUnparsedRedrive(working)
+    await redriveAndRun(shop)
+    expect(shop.done).toEqual(['mail a', 'pay a'])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it.each([
+    ['once if you discard it', true, ['mail a', 'pay a']],
+    ['twice if you redrive it', false, ['mail a', 'pay a', 'pay a']],
+  ])('an unparsable redrive without an id of its own stays listed, and runs %s', async (_, discards, done) => {
+    const shop = await sendUnparsedRedrive(byMessageId)
+    if (discards) await discard(shop.system, { ...WHY, select: { handler: 'c/-' } })
     await redriveAndRun(shop)
     expect(shop.done).toEqual(done)
     expect(await shop.listed()).toEqual([])
