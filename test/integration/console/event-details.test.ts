@@ -2,6 +2,8 @@ import { expect, it } from 'vitest'
 import type { DevTools } from '../../../src/console/views/api.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { on } from '../../../src/consumer/index.ts'
+import { readCauses } from '../../../src/ops/find/chain.ts'
+import { readEventById } from '../../../src/ops/find/find-event.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
@@ -47,4 +49,26 @@ it.for([{}, { fold: 'yes' }])('two events that name each other as cause are show
 
   const details = await detailsOf(shop, { id: placed, ...query })
   expect(details?.timeline.map(({ id }) => id)).toEqual([paid, placed])
+})
+
+it('the causes of an event end where they begin to repeat', async () => {
+  const follow = (type: string, name: string, next: string) =>
+    on(type, name, (_, ctx) => ctx.commit([], { events: [{ source: 'shop', type: next, data: 1 }] }))
+  const handlers = [follow('order.placed', 'pay', 'order.paid'), follow('order.paid', 'ship', 'order.shipped')]
+  const shop = openWiredShop({ handlers: [...handlers, on('order.shipped', 'mail', () => {})] })
+  const [placed] = await shop.order(['a'])
+  const [, paid = '', shipped] = (await detailsOf(shop, { id: placed }))?.timeline.map(({ id }) => id) ?? []
+
+  // The first two events name each other as cause. The third is outside that cycle.
+  for (const row of shop.rows.items()) {
+    const names = row['event']?.M
+    if (names?.['type']?.S === 'order.placed') shop.rows.put({ ...row, event: { M: { ...names, cause: { S: paid } } } })
+    if (names?.['type']?.S !== 'order.paid') continue
+    const wrote = [...JSON.parse(row['wrote']?.S ?? ''), { id: placed, source: 'shop', type: 'order.placed', key: 'a' }]
+    shop.rows.put({ ...row, wrote: { S: JSON.stringify(wrote) } })
+  }
+
+  const system = checkSystem('console', shop.system)
+  const causes = await readCauses(system, await readEventById(system, shipped ?? ''), 10)
+  expect(causes.map(({ id }) => id)).toEqual([paid, placed])
 })

@@ -78,9 +78,13 @@ describe('a dead letter of another producer', () => {
       expect(await shop.listed()).toEqual([])
     })
 
-    it.each([false, true])('runs once if that redrive came from the AWS console (a write fails: %s)', async (fails) => {
+    it.each([
+      ['no request', undefined],
+      ['the read of its stored message', asks('BatchGetItem', '! letter c/pay 0')],
+      ['the write that closes its row', asks('TransactWriteItems', '"moved"')],
+    ])('runs once if that redrive came from the AWS console, and %s fails', async (_, failing) => {
       const shop = await openDead(['a'], { decode: byMessageId })
-      if (fails) shop.consumer.once(asks('TransactWriteItems', '"moved"'), refused('AccessDeniedException'))
+      if (failing) shop.consumer.once(failing, refused('AccessDeniedException'))
       shop.deploy({ decode: throwing })
       shop.moveCopies()
       await shop.run(HOUR)

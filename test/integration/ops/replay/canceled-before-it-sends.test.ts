@@ -77,6 +77,16 @@ it('lists a replay while it counts, and returns a round if it is canceled then',
   expect(listed).toMatchObject([{ round, by: 'ann' }])
 })
 
+it('neither counts nor sends for a replay that had ended before, and says so', async () => {
+  const shop = await openShop()
+  const { round } = await replayLater(shop, COUNTING)
+  const counts: number[] = []
+
+  const repeat = await replayLater(shop, { onCounted: (count) => void counts.push(count) })
+  expect(repeat).toMatchObject({ round, replayed: 0, whole: true, ended: expect.any(Number) })
+  expect(counts).toEqual([])
+})
+
 it('keeps the round of a replay that has sent something, even if its next run is canceled at the count', async () => {
   const shop = await openShop()
   const stop = new AbortController()
