@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { readBlocks, readCommands, readPages, withYes } from '../../support/project/pages.ts'
+import { REPAIR_PAGES, readBlocks, readCommands, readPages, withYes } from '../../support/project/pages.ts'
 import { environmentForInstall } from './login.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 
@@ -86,8 +86,8 @@ async function typeLine(line: string, folder: string): Promise<void> {
 /** What else CI runs. `npm run test:install` types the commands of its page. */
 const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
 
-/** `npm run test:recipes` follows the first page, and `npm run drills` pastes every block of the second. */
-const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', 'docs/operate/bad-release.md']
+/** `npm run test:recipes` follows the first page, and `npm run drills` pastes every block of the others. */
+const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', ...REPAIR_PAGES]
 
 /** Only the part `tools` types these. */
 const OF_TOOLS = ['docs/guides/without-cdk.md#sam', 'docs/guides/without-cdk.md#terraform']

@@ -10,19 +10,19 @@ import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { deadShard, itemKey } from '../../../src/table/row.ts'
-import { readSection } from '../../support/project/pages.ts'
+import { REPAIR_PAGES, readSection } from '../../support/project/pages.ts'
 import { MINUTE, type Service } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 import { openShell } from './paste.ts'
 import { createBank } from './provider.ts'
 
 const HOUR = 60 * MINUTE
-const page = await readSection('docs/operate/bad-release.md')
+const page = (await Promise.all(REPAIR_PAGES.map(readSection))).join('\n')
 const printed = Array.from(page.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)
-/** The page's shell blocks, in order. */
+/** The pages' shell blocks, in order. */
 const BLOCKS = [
-  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'list duplicates', 'discard duplicates'],
-  ...['select skipped', 'replay', 'select timers', 'discard timers', 'resume', 'check'],
+  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'select skipped', 'replay', 'resume', 'check'],
+  ...['list duplicates', 'discard duplicates', 'select timers', 'discard timers'],
 ] as const
 
 it('the drills know every block of the page', () => {
@@ -120,7 +120,7 @@ async function openIncident(services: Record<string, Service>) {
     copies: () => read('copies.txt').split('\n').slice(0, -1),
     listCopies,
     discardCopies,
-    /** Follows steps 2, 3 and 6 of "Events are duplicates", for `order.paid` and these types of follow-up events. */
+    /** Follows steps 2 and 4 of "Repair duplicate events", for `order.paid` and these types of follow-up events. */
     repairDuplicates: async (flags: string, ...followUps: string[]) => {
       await follow('search', { 'order.paid': ['order.paid', ...followUps].join(' --type ') })
       const listed = await listCopies(flags)

@@ -12,7 +12,7 @@ import { HOUR, MINUTE, openWiredShop, WHY } from '../../support/setups/wired-sho
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { seeds } from '../runs.ts'
 
-/* Repairs random histories as "Events are duplicates" in docs/operate/bad-release.md says. */
+/* Repairs random histories as docs/operate/repair-duplicates.md says. */
 
 type Role = { readonly name: string; readonly takes: string[]; readonly writes?: string; readonly pages?: number }
 

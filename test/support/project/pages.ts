@@ -13,6 +13,14 @@ export const FORWARDING = [
   'docs/upgrading.md',
 ]
 
+/** The repair of a bad release, and the repairs that have pages of their own. */
+export const REPAIR_PAGES: readonly string[] = [
+  'docs/operate/bad-release.md',
+  'docs/operate/repair-duplicates.md',
+  'docs/operate/repair-wrong-data.md',
+  'docs/operate/repair-timers.md',
+]
+
 /** The pages of the documentation and their text, by path in the repository, such as `docs/guides/deploy.md`. */
 export async function readPages(): Promise<ReadonlyMap<string, string>> {
   const pages = new Map<string, string>()
