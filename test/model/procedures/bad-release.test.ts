@@ -1,12 +1,19 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on } from '../../../src/consumer/index.ts'
+import { readSection } from '../../support/project/pages.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { DAY, eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
 
-/* The decisions of the page. Its shell blocks are pasted by test/e2e/drills/bad-release.drill.ts. */
+/* The decisions of the page and of its repairs. Their shell blocks are pasted by test/e2e/drills/bad-release.drill.ts. */
 
 const PAGE = 'operate/bad-release.md'
 const [SEED = 1] = SEEDS
+
+/** The command in backticks that begins with these words. */
+async function quoted(section: string, start: string): Promise<string> {
+  const texts = (await readSection(`docs/${section}`)).split('`')
+  return texts.find((text) => text.startsWith(start)) ?? expect.unreachable(`${section} lacks ${start}`)
+}
 
 function openWith(handlers: readonly Handler[]) {
   const shop = openShop(SEED, () => ({ consumers: { shop: { handlers }, shipping: undefined } }))
@@ -68,25 +75,98 @@ describe('a reservation that has been canceled since', () => {
 
 describe.each(['a-handler-did-nothing', 'a-handler-wrote-wrong-items'])('a paid invoice after %s', (section) => {
   it.each([
-    ['stays paid if the replay names both handlers', { handlers: 'shop/create shop/settle', status: 'paid' }],
-    ['control: is open again if it names only the faulty one', { handlers: 'shop/create', status: 'open' }],
-  ])('%s', async (_, { handlers, status }) => {
+    ['stays paid if the replay names both handlers', { others: ' shop/settle-invoice', status: 'paid' }],
+    ['control: is open again if it names only the faulty one', { others: '', status: 'open' }],
+  ])('%s', async (_, { others, status }) => {
     const invoice = {}
     let isBad = true
-    const create = on('ordered', 'create', () => {
+    const create = on('ordered', 'create-invoice', () => {
       if (isBad && section === 'a-handler-did-nothing') return
       Object.assign(invoice, { cents: isBad ? 1 : 100, status: 'open' })
     })
-    const settle = on('paid', 'settle', () => void Object.assign(invoice, { status: 'paid' }))
+    const settle = on('paid', 'settle-invoice', () => void Object.assign(invoice, { status: 'paid' }))
     const { shop, publish } = openWith([create, settle])
     await publish('ordered', 'paid')
     isBad = false
 
     const page = await shop.read(`${PAGE}#${section}`)
     page.says('**every handler that writes these items.**')
-    const replay = await shop.read('operate/replay.md#replay-a-source', { 'shipping/prepare-parcel': handlers })
-    await replay.next('replay')
+    const printed = await quoted(`${PAGE}#a-handler-wrote-wrong-items`, 'replay --source ')
+    const replay = printed.replace(' shop/settle-invoice', others)
+    expect((await shop.type(replay)).words).toContain('Add --yes')
+    await shop.type(`${replay} --yes`)
     expect(await shop.finish()).toEqual({})
     expect(invoice).toEqual({ cents: 100, status })
+  })
+})
+
+describe('the discarded mail of a timer that fired too early, which has a key and a group,', () => {
+  const SECTION = 'operate/repair-timers.md#5-check-the-discarded-follow-up-events'
+
+  /** Repairs the timer, and waits until the new one has fired. It is due `days` after the old one was set. */
+  async function repairTimer(days: number, newKey: string) {
+    const mails = { key: 'canceled/1', sent: 0 }
+    const newMail = () => eventOf('mail.requested', { name: 'mail', n: 0, group: 'own' }, { key: mails.key })
+    const cancel = on('unpaid', 'cancel', (_, ctx) => ctx.commit([], { events: [newMail()] }), {
+      emits: ['mail.requested'],
+    })
+    const send = on('mail.requested', 'send', () => {
+      mails.sent += 1
+    })
+    const { shop } = openWith([cancel, on('unpaid', 'remind', () => {}), send])
+    const setTimer = (deliverAt: number) =>
+      shop.perform(() => shop.publish(eventOf('unpaid', { name: 'timer', n: 0 }, { timer: 'unpaid/1', deliverAt })))
+    for (const name of ['remind', 'send']) await shop.type(`pause shop/${name} --reason "bad release" --yes`)
+    const orderedAt = shop.now()
+    await setTimer(orderedAt + 30 * MINUTE)
+    await shop.pass(40 * MINUTE, 0)
+
+    const discarded = await shop.type(`discard ${idOf(shop, 'timer')} --related --reason "wrong time" --scan --yes`)
+    expect(discarded.words).toContain('1 mail.requested')
+    const [mail] = (await shop.json('search --source shop --type mail.requested --scan')).events
+    const due = orderedAt + days * DAY
+    await setTimer(due)
+    mails.key = newKey
+    for (const name of ['remind', 'send']) await shop.type(`resume shop/${name} --yes`)
+    await shop.pass(due - shop.now() - MINUTE, 0)
+    shop.expire()
+    expect(mails.sent).toBe(0)
+    await shop.pass(10 * MINUTE, 0)
+
+    const replay = async () => {
+      const printed = await quoted(SECTION, 'replay <id> ')
+      const typed = await shop.type(`${printed.replace('<id>', mail.id).replace('mail/', 'shop/')} --yes`, 'any')
+      await shop.pass(10 * MINUTE, 0)
+      return typed
+    }
+    return { mails, replay, page: await shop.read(SECTION) }
+  }
+
+  it('is sent under another key if the new timer fires after `keepRelayed`', async () => {
+    const { mails, page } = await repairTimer(30, 'canceled-again/1')
+    page.says('you can no longer replay the event | Use another key')
+    expect(mails.sent).toBe(1)
+  })
+
+  it('control: is lost under its old key, because the new one is skipped and the old one has expired', async () => {
+    const { mails, replay } = await repairTimer(30, 'canceled/1')
+    expect((await replay()).words).toContain('0 events replayed; 1 left out: 1 expired')
+    expect(mails.sent).toBe(0)
+  })
+
+  it('is replayed if the new timer fires within `keepRelayed`', async () => {
+    const { mails, replay, page } = await repairTimer(6, 'canceled/1')
+    page.says('If the event is still wanted then, replay it')
+    expect(mails.sent).toBe(0)
+    await replay()
+    expect(mails.sent).toBe(1)
+  })
+
+  it('needs no replay if the handler now uses another key, and is sent twice after one', async () => {
+    const { mails, replay, page } = await repairTimer(6, 'canceled-again/1')
+    page.says('the handler now uses another key | The new timer publishes another event | Nothing.')
+    expect(mails.sent).toBe(1)
+    await replay()
+    expect(mails.sent).toBe(2)
   })
 })
