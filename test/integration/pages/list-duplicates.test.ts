@@ -116,6 +116,14 @@ it('keeps equal follow-up events of one event, unless the cause is ignored', () 
   expect(list(events, '--ignore', 'cause').lines).toEqual(queued('second'))
 })
 
+it('applies the period to follow-up events only if the cause is ignored', () => {
+  const orders = ['a', 'b'].map((id) => event(id, 'order', { handlers: [] }))
+  const events = [...orders, ...orders.map(({ id }) => event(`${id}-item`, 'hat', { cause: id, created: PERIOD.to }))]
+
+  expect(list(events).lines).toEqual(queued('b-item'))
+  expect(list(events, '--ignore', 'cause')).toEqual(refusal('b-item is a repeat'))
+})
+
 it('keeps what equal follow-up events of one event have caused', () => {
   const orderOfTwoHats = (id: string) => [
     event(id, 'order', { handlers: [] }),
