@@ -5,7 +5,7 @@ import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { FEW_SEEDS, untilSent } from './harness/incidents.ts'
 import { HOUR, MINUTE, openShop } from './harness/shop.ts'
 
-/* The repairs of docs/operate/bad-release.md in which handlers or events need different steps. */
+/* The repairs of a bad release in which handlers or events need different steps. */
 
 type Consumers = Readonly<Record<string, { readonly handlers: readonly Handler[] }>>
 type Amount = { readonly order: string; readonly cents: number; readonly wrongCents?: number }
@@ -125,6 +125,52 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       expect((await correct(mistake)).moved).toEqual(['early 5', ...moved])
     })
   })
+
+  describe.each(['is corrected', 'was swallowed'])(
+    'a charge %s, and another handler waits with its refund',
+    (fault) => {
+      it.each([
+        ['both run if the waiting handler sets the refund aside', { named: 'shop/refund', moved: [700, -300] }],
+        ['control: neither runs if the commands name the handler of the charge', { named: 'shop/charge', moved: [] }],
+      ])('%s', async (_, expected) => {
+        const moved: number[] = []
+        let isBad = true
+        const charge = on(['order.paid', 'order.corrected'], 'charge', ({ data }) => {
+          if (!isBad) moved.push(Number(data))
+        })
+        const refund = on(
+          'order.refunded',
+          'refund',
+          ({ data }) => {
+            if (moved.length === 0) throw new Error('nothing to refund')
+            moved.push(-Number(data))
+          },
+          { maxAttempts: 100 },
+        )
+        const { shop, confirm, transact, search, pause, resume } = openIncident(seed, {
+          shop: { handlers: [charge, refund] },
+        })
+        const inGroup = (type: string, data: number): NewEvent => ({ source: 'shop', group: 'ann', type, data })
+        await transact([inGroup('order.paid', 700), inGroup('order.refunded', 300)])
+        await shop.pass(5 * MINUTE)
+        await pause('shop/refund')
+        isBad = false
+
+        const later = `${idsOf(await search('order.refunded'))} --handler ${expected.named}`
+        await shop.type(`discard ${later} --unfinished --reason "wrong order" --scan --yes`, 'any')
+        if (fault === 'is corrected') {
+          await resume('shop/refund')
+          await transact([inGroup('order.corrected', 700)])
+          await shop.pass(5 * MINUTE)
+        } else await confirm(`replay ${idsOf(await search('order.paid'))} --handler shop/charge --with-events`)
+        await shop.type(`replay ${later} --with-discarded --yes`, 'any')
+        if (fault === 'was swallowed') await resume('shop/refund')
+        await shop.pass(HOUR)
+
+        expect(moved).toEqual(expected.moved)
+      })
+    },
+  )
 
   describe('one of two handlers has run a timer before the pause', () => {
     const TIMER = { source: 'shop', type: 'order.unpaid', data: { order: 'a' } }
