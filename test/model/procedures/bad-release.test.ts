@@ -144,7 +144,7 @@ describe('the discarded mail of a timer that fired too early, which has a key an
 
   it('is sent under another key if the new timer fires after `keepRelayed`', async () => {
     const { mails, page } = await repairTimer(30, 'canceled-again/1')
-    page.says('you can no longer replay the event | Use another key')
+    page.says('the old one can no longer be replayed | Use another key')
     expect(mails.sent).toBe(1)
   })
 
