@@ -304,4 +304,52 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       expect(done).toEqual({ fees: 1, reminders: 1, mails })
     })
   })
+
+  describe('the only handler of a timer has run it too early, and has published a fee', () => {
+    const PAGE = 'operate/repair-timers.md'
+    const TIMER = { source: 'shop', type: 'order.unpaid', timer: 'unpaid/a', data: 'a' }
+
+    async function runEarly(fee: Pick<NewEvent, 'key'>, paused: readonly string[]) {
+      const idempotencyKeys: string[] = []
+      const events = [{ source: 'shop', type: 'fee.due', data: 'a', ...fee }]
+      const addFee = on('order.unpaid', 'add-fee', (_, ctx) => ctx.commit([], { events }), { emits: ['fee.due'] })
+      const charge = on('fee.due', 'charge', (_, ctx) => void idempotencyKeys.push(ctx.idempotencyKey))
+      const incident = openIncident(seed, { shop: { handlers: [addFee, charge] } })
+      const fireTimer = async (): Promise<void> => {
+        await incident.transact([{ ...TIMER, deliverAt: incident.shop.now() + MINUTE }])
+        await incident.shop.pass(10 * MINUTE)
+      }
+      await incident.pause(...paused)
+      await fireTimer()
+      return { ...incident, idempotencyKeys, fireTimer, id: idsOf(await incident.search('fee.due')) }
+    }
+
+    it.each([
+      ['the fee is charged once if the queued one is discarded', { discards: true, calls: 1 }],
+      ['control: it is charged twice otherwise', { discards: false, calls: 2 }],
+    ])('%s', async (_, { discards, calls }) => {
+      const { shop, confirm, search, resume, idempotencyKeys, fireTimer, id } = await runEarly({}, ['shop/charge'])
+      const discard = 'discard <ids> --related --reason "wrong time" --scan'
+      const page = await shop.read(`${PAGE}#3-undo-the-timers-that-have-run`)
+      page.says(discard)
+      expect((await shop.type(`show ${idsOf(await search('order.unpaid'))}`, 'any')).words).toContain(id)
+
+      if (discards) await confirm(discard.replace('<ids>', id))
+      await resume('shop/charge')
+      await fireTimer()
+      expect(await shop.finish()).toEqual({})
+      expect(new Set(idempotencyKeys).size).toBe(calls)
+    })
+
+    it('the replay of a refunded fee has the idempotency key of its first charge', async () => {
+      const { shop, confirm, idempotencyKeys, fireTimer, id } = await runEarly({ key: 'fee/a' }, [])
+      await fireTimer()
+      const page = await shop.read(`${PAGE}#6-resume-and-replay`)
+      page.says('Its calls keep their idempotency key')
+
+      await confirm(`replay ${id} --handler shop/charge --with-events`)
+      expect(await shop.finish()).toEqual({})
+      expect(idempotencyKeys).toEqual([expect.any(String), idempotencyKeys[0]])
+    })
+  })
 })
