@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import type { Page } from 'playwright-core'
+import type { Page, Route } from 'playwright-core'
 import { permanentError } from '../../../src/consumer/index.ts'
-import { DAY } from '../../support/setups/system.ts'
+import { DAY, MINUTE } from '../../support/setups/system.ts'
 import { answer, holdRequest, serveShop } from './deployed.ts'
 import { open, press, say, shows } from './kit.ts'
 
@@ -67,6 +67,31 @@ export async function showData(page: Page): Promise<void> {
   await answer(page, old, FAILURE)
   assert.equal(await count(page, FAILURE.json.error), 0)
   say('a late error of an older query is dropped')
+}
+
+/** A poll for the progress of a check gets no response for a minute. */
+export async function pollSlowly(page: Page): Promise<void> {
+  await using shop = await serveShop()
+  const scan = Promise.withResolvers<void>()
+  shop.faults.beforeScan = () => scan.promise
+  await page.clock.install()
+  await page.goto(shop.url('/verify'))
+  await press(page, 'Check now')
+  await page.getByRole('progressbar').waitFor()
+  await shows(page, 'No stored result was found')
+
+  let polls = 0
+  const first = Promise.withResolvers<Route>()
+  await page.route('**/api/verify?*', (route) => (++polls === 1 ? first.resolve(route) : route.continue()))
+  const slow = await first.promise
+  // The page asks for its status twice a minute. Any further poll would come before that.
+  await Promise.all([page.waitForResponse('**/api/status?*'), page.clock.runFor(MINUTE)])
+  assert.equal(polls, 1)
+
+  await slow.continue()
+  scan.resolve()
+  await shows(page, 'Nothing was looked up')
+  say('the polls of a check do not overlap')
 }
 
 /** Each list says that it loads. An older response never replaces a newer one, or stands for the next page. */

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
-import { searchAgain, showData, turnPages } from './late-responses.ts'
+import { pollSlowly, searchAgain, showData, turnPages } from './late-responses.ts'
 import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
@@ -37,6 +37,7 @@ const SCENES = [
   keepLoss,
   searchAgain,
   showData,
+  pollSlowly,
   turnPages,
   closeTwoMonths,
 ]

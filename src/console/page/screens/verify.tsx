@@ -10,6 +10,7 @@ import { RunResult, StoredResult } from '../verify/results.tsx'
 
 /** The dropdown's choices for the minimum age of the events to check, in seconds. */
 const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
+const POLL_MS = 300
 
 function ageText(seconds: number): string {
   return seconds === 0 ? 'of any age' : `older than ${formatDuration(seconds * 1000)}`
@@ -95,9 +96,20 @@ type ProgressProps = {
 }
 
 function Progress({ run: { seen }, estimate, again }: ProgressProps) {
+  // Polls must not overlap. One that outlives the check could take the dry run of a repair for a new check, and the
+  // result would be removed before it opens its dialog.
   useEffect(() => {
-    const timer = setInterval(again, 300)
-    return () => clearInterval(timer)
+    let isMounted = true
+    const poll = async (): Promise<void> => {
+      await again()
+      if (isMounted) timer = setTimeout(poll, POLL_MS)
+    }
+
+    let timer = setTimeout(poll, POLL_MS)
+    return () => {
+      isMounted = false
+      clearTimeout(timer)
+    }
   }, [])
 
   // The estimate comes from DynamoDB's item count, which can be hours old. So the number of rows read (`seen`) may
