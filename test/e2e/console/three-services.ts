@@ -10,7 +10,8 @@ const ORDER = JSON.stringify({ orderId: '17', email: 'customer@example.org', tot
 export async function followOneOrder(page: Page, folder: string): Promise<void> {
   await cp(join(ROOT, 'examples/three-services'), folder, { recursive: true })
   const shipping = join(folder, 'shipping.ts')
-  const code = await readFile(shipping, 'utf8')
+  // "Retry now" does nothing while an attempt runs, so no attempt may come by itself.
+  const code = (await readFile(shipping, 'utf8')).replace('{ emits:', '{ backoff: { firstSeconds: 300 }, emits:')
   await writeFile(shipping, code.replace('address?.zip', 'address.zip'))
   const { scripts } = JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'))
   const dev = await start(scripts.dev.split(' ').slice(1), folder)
@@ -29,13 +30,13 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await page.getByRole('link', { name: 'Follow it' }).click()
     await shows(page, /shipping\.ts:8:\d+/)
     await shows(page, '1 event retrying')
+    await shows(page, /the next attempt runs in \d min/)
     await examine(page, 'chain')
     await page.getByText('Committed 1 item and 1 event').click()
     await shows(page, '"pk": "payment/17"')
     await writeFile(shipping, code)
     await dev.says('the code has changed')
-    // The next attempt may have come by itself.
-    await page.evaluate(`document.querySelector('.handling button')?.click()`)
+    await press(page, 'Retry now')
     await shows(page, '3 events handled')
 
     await open(page, 'Overview')
