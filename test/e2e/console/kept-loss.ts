@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Page } from 'playwright-core'
+import type { Page, Response } from 'playwright-core'
 import { verify } from '../../../src/ops/index.ts'
 import { serveShop } from './deployed.ts'
 import { checkAll, examine, open, press, say, shows } from './kit.ts'
@@ -12,6 +12,11 @@ const WITHOUT_SLOW_POLLS = `{
   const later = setTimeout
   globalThis.setTimeout = (run, ms, ...rest) => (ms >= 30000 ? 0 : later(run, ms, ...rest))
 }`
+
+/** A refresh from before the last check can still be on its way, so not every status counts. */
+async function isStatusWithoutLoss(response: Response): Promise<boolean> {
+  return response.url().includes('/api/status?') && !BANNER.test(await response.text())
+}
 
 /** A check finds a lost event. Later checks run, are stopped, fail, or skip it. Then the user follows the advice. */
 export async function keepLoss(page: Page): Promise<void> {
@@ -64,7 +69,7 @@ export async function keepLoss(page: Page): Promise<void> {
 
   await verify(world.system, { afterSeconds: 0, repair: { by: 'ann' }, onEstimate: () => true })
   await world.run()
-  await Promise.all([page.waitForResponse('**/api/status?*'), checkAll(page, 'Every event is accounted for')])
+  await Promise.all([page.waitForResponse(isStatusWithoutLoss), checkAll(page, 'Every event is accounted for')])
   assert.equal(await page.getByText(KEPT).count(), 0)
   await open(page, 'Overview')
   await shows(page, /^checked /)

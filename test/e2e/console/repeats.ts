@@ -80,6 +80,8 @@ export async function foldRepeats(page: Page): Promise<void> {
     await open(page, 'Retries')
     await isShort('turns', '59 × newsletter/synchronizeWithTheCrm', 'allows 1 run in 1 h', '3 of 59 shown')
     assert.equal(await page.getByText('newsletter/export').count(), 0, 'a job that pages stands under Retries')
+    // The navigation gets its numbers from the status, which loads separately.
+    await page.getByRole('link', { name: 'Dead letters 1' }).waitFor()
     assert.equal(await page.getByRole('link', { name: 'Retries', exact: true }).count(), 1, 'Retries has a number')
     await open(page, 'Overview')
     await isShort('handlers', 'rate limit: 1 run in 1 h', '8 more handlers')
