@@ -61,8 +61,26 @@ export async function stop({ child }: Command): Promise<void> {
   if (child.exitCode === null) await once(child, 'exit')
 }
 
-export async function send(page: Page, fields: Readonly<Record<string, string>>): Promise<void> {
-  for (const [name, value] of Object.entries(fields)) await page.locator(`.send [name=${name}]`).fill(value)
+const field = (page: Page, name: string) => page.locator(`.send [name=${name}]`)
+
+/** A new type makes the page prefill the form. This waits for it, because a late prefill can replace what is typed next. */
+async function chooseType(page: Page, type: string): Promise<void> {
+  // Until the form has had the focus, each poll can change its type.
+  await field(page, 'type').focus()
+  if ((await field(page, 'type').inputValue()) === type) return
+
+  await field(page, 'data').clear()
+  await field(page, 'type').fill(type)
+  await field(page, 'type').blur()
+  await page.waitForFunction(() => Object(document.querySelector('.send [name=data]')).value !== '')
+}
+
+export async function send(
+  page: Page,
+  { type, ...fields }: { readonly type: string } & Readonly<Record<string, string>>,
+): Promise<void> {
+  await chooseType(page, type)
+  for (const [name, value] of Object.entries(fields)) await field(page, name).fill(value)
   await page.getByRole('button', { name: 'Send' }).click()
   await shows(page, 'Sent.')
 }
@@ -128,7 +146,8 @@ export const press = (page: Page, name: string) => page.getByRole('button', { na
 export const SAVE_ENV = ['--', 'node', '-e', `require('fs').writeFileSync('env.json', JSON.stringify(process.env))`]
 
 /** Services without a local engine get the address of the local SQS, which refuses their requests. */
-export async function savedEnv(folder: string) {
+export async function savedEnv({ says }: Command, folder: string) {
+  await says('node has ended')
   const env = JSON.parse(await readFile(join(folder, 'env.json'), 'utf8'))
   return { ...env, AWS_ENDPOINT_URL: env.AWS_ENDPOINT_URL_SQS }
 }

@@ -47,7 +47,7 @@ export async function showOddText(page: Page, folder: string): Promise<void> {
       await send(page, { source: SOURCE, type: `<img ${type}>`, group, data: JSON.stringify(TEXT) })
     await dev.says('odd/wait (')
     const pause = [join(ROOT, 'dist/cli.mjs'), 'pause', 'odd/wait', '--reason', TEXT, '--by', 'on-call', '--yes']
-    await promisify(execFile)(process.execPath, pause, { env: await savedEnv(folder) })
+    await promisify(execFile)(process.execPath, pause, { env: await savedEnv(dev, folder) })
     await showsAsText(
       'odd-overview',
       'odd/wait is paused by on-call',

@@ -56,6 +56,8 @@ async function compareAges(page: Page): Promise<void> {
 async function tryDev(page: Page, folder: string, { url, says }: Command): Promise<void> {
   await page.goto(url)
   assert.equal(new URL(page.url()).hash, '', 'the token stays in the address')
+  // `verify` cannot follow an event that comes before the consumer has loaded.
+  await shows(page, 'takes order.placed')
   for (const item of [`coffee-${HASH}`, 'tea'])
     await send(page, {
       source: 'shop',
@@ -109,13 +111,13 @@ async function redriveInDev(page: Page): Promise<void> {
 }
 
 /** Without their ledger rows, handled events look like lost ones. */
-async function settleInDev(page: Page, folder: string): Promise<void> {
+async function settleInDev(page: Page, folder: string, dev: Command): Promise<void> {
   const {
     AWS_ENDPOINT_URL_DYNAMODB: endpoint,
     AWS_REGION: region,
     LEDGER_TABLE: TableName,
     ...env
-  } = await savedEnv(folder)
+  } = await savedEnv(dev, folder)
   const credentials = { accessKeyId: env.AWS_ACCESS_KEY_ID, secretAccessKey: env.AWS_SECRET_ACCESS_KEY }
   const dynamo = new DynamoDBClient({ endpoint, region, credentials })
   const lose = async (handler: string): Promise<void> => {
@@ -140,8 +142,8 @@ async function settleInDev(page: Page, folder: string): Promise<void> {
 }
 
 /** The same outbox, as if it were deployed: the page only reads, and has the commands for the rest. */
-async function tryConsole(page: Page, folder: string): Promise<void> {
-  const env = await savedEnv(folder)
+async function tryConsole(page: Page, folder: string, dev: Command): Promise<void> {
+  const env = await savedEnv(dev, folder)
   const { OUTBOX_TABLE, LEDGER_TABLE, QUEUE_URL, DEAD_LETTER_QUEUE_URL } = env
   const consumer = `shop=${LEDGER_TABLE},${QUEUE_URL},${DEAD_LETTER_QUEUE_URL}`
   const args = ['console', 'shop', 'payment-1', '--outbox-table', OUTBOX_TABLE, '--consumer', consumer]
@@ -180,10 +182,10 @@ export async function fixOneConsumer(page: Page, folder: string): Promise<void> 
   const dev = await start(['dev', 'ship-order.js', ...SAVE_ENV], folder)
   try {
     await tryDev(page, folder, dev)
-    await tryConsole(page, folder)
+    await tryConsole(page, folder, dev)
     await page.goto(dev.url)
     await redriveInDev(page)
-    await settleInDev(page, folder)
+    await settleInDev(page, folder, dev)
     await open(page, 'Overview')
   } finally {
     await stop(dev)

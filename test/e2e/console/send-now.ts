@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { examine, open, press, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
+import { type Command, examine, open, press, SAVE_ENV, savedEnv, say, send, shows, start, stop } from './kit.ts'
 
 const BILLING = `import { createConsumer, on } from 'dynamodb-outbox/consumer'
 
@@ -62,14 +62,14 @@ export async function closeTwoMonths(page: Page, folder: string): Promise<void> 
     await open(page, 'Overview')
     await shows(page, '1 of 2 handled')
 
-    await findNoButton(page, folder)
+    await findNoButton(page, folder, dev)
   } finally {
     await stop(dev)
   }
 }
 
-async function findNoButton(page: Page, folder: string): Promise<void> {
-  const env = await savedEnv(folder)
+async function findNoButton(page: Page, folder: string, dev: Command): Promise<void> {
+  const env = await savedEnv(dev, folder)
   const deployed = await start(['console', '--outbox-table', env.OUTBOX_TABLE], folder, env)
   try {
     await page.goto(deployed.url)
