@@ -10,7 +10,7 @@ import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { deadShard, itemKey } from '../../../src/table/row.ts'
-import { REPAIR_PAGES, readSection } from '../../support/project/pages.ts'
+import { quotedIn, REPAIR_PAGES, readSection } from '../../support/project/pages.ts'
 import { MINUTE, type Service } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 import { openShell } from './paste.ts'
@@ -29,9 +29,7 @@ it('the drills know every block of the page', () => {
   expect(printed).toHaveLength(BLOCKS.length)
 })
 
-/** The text in backticks that begins with these words, such as a command inside a sentence. */
-const quoted = (start: string): string =>
-  page.split('`').find((text) => text.startsWith(start)) ?? expect.unreachable(`The page lacks \`${start}…\``)
+const quoted = (start: string): string => quotedIn(page, start)
 
 /** Holds the unpacked tarball, from which the page runs its script. */
 let unpacked: string

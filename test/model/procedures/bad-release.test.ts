@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on } from '../../../src/consumer/index.ts'
-import { readSection } from '../../support/project/pages.ts'
+import { quotedIn, readSection } from '../../support/project/pages.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
 import { DAY, eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
 
@@ -9,11 +9,7 @@ import { DAY, eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
 const PAGE = 'operate/bad-release.md'
 const [SEED = 1] = SEEDS
 
-/** The command in backticks that begins with these words. */
-async function quoted(section: string, start: string): Promise<string> {
-  const texts = (await readSection(`docs/${section}`)).split('`')
-  return texts.find((text) => text.startsWith(start)) ?? expect.unreachable(`${section} lacks ${start}`)
-}
+const quoted = async (section: string, start: string) => quotedIn(await readSection(`docs/${section}`), start)
 
 function openWith(handlers: readonly Handler[]) {
   const shop = openShop(SEED, () => ({ consumers: { shop: { handlers }, shipping: undefined } }))

@@ -44,6 +44,13 @@ export async function readSection(page: string): Promise<string> {
   return parts.filter((part) => section === undefined || anchorsOf(part).includes(section)).join('')
 }
 
+/** The text in backticks that begins with these words, such as a command inside a sentence. */
+export function quotedIn(text: string, start: string): string {
+  const found = text.split('`').find((part) => part.startsWith(start))
+  if (found === undefined) throw new Error(`The page lacks \`${start}…\``)
+  return found
+}
+
 /** The other sections that a page or section links to, in order. Links to a whole page do not count. */
 export async function linkedSections(page: string): Promise<readonly string[]> {
   const [file = ''] = page.split('#')
