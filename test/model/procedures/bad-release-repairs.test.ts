@@ -172,6 +172,58 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
     },
   )
 
+  it.each([
+    ['a scheduled event with wrong data is replaced, and runs when it is due', { keepsDue: true, early: [] }],
+    ['control: its replacement runs immediately without the old `deliverAt`', { keepsDue: false, early: [700] }],
+  ])('%s', async (_, { keepsDue, early }) => {
+    const charged: unknown[] = []
+    const charge = on('invoice.due', 'charge', ({ data }) => void charged.push(data))
+    const { shop, confirm, transact, search, pause, resume } = openIncident(seed, { shop: { handlers: [charge] } })
+    const invoice = { source: 'shop', type: 'invoice.due' }
+    await transact([{ ...invoice, key: 'due/a', data: 70_000, deliverAt: shop.now() + HOUR }])
+    await pause('shop/charge')
+
+    const scheduled = (await search('invoice.due')).filter(({ state }) => state === 'scheduled')
+    await confirm(`discard --related --reason "wrong time" --scan ${idsOf(scheduled)}`)
+    for (const { key = '', due = 0 } of scheduled) {
+      const deliverAt = keepsDue ? due : shop.now()
+      await transact([{ ...invoice, timer: key, data: 700, deliverAt }], [{ source: 'shop', key }])
+    }
+    await resume('shop/charge')
+    await shop.pass(HOUR / 2)
+    expect(charged).toEqual(early)
+
+    await shop.pass(HOUR)
+    expect(await shop.finish()).toEqual({})
+    expect(charged).toEqual([700])
+  })
+
+  it.each([
+    ['the script corrects a wrong follow-up event whose cause is right', { sees: ['invoice.due'], revenue: 700 }],
+    ["control: it stays wrong if the script corrects only the producer's events", { sees: [], revenue: 70_000 }],
+  ])('%s', async (_, expected) => {
+    let revenue = 0
+    const due: NewEvent = { source: 'shop', group: 'ann', type: 'invoice.due', data: { order: 'a', cents: 70_000 } }
+    const bill = on('order.paid', 'bill', (_, { commit }) => commit([], { events: [due] }), { emits: ['invoice.due'] })
+    const add = on(['invoice.due', 'invoice.corrected'], 'revenue', ({ data }) => {
+      const { cents, wrongCents = 0 } = data as Amount
+      revenue += cents - wrongCents
+    })
+    const { shop, transact, search } = openIncident(seed, { shop: { handlers: [bill] }, books: { handlers: [add] } })
+    await transact([{ source: 'shop', group: 'ann', type: 'order.paid', data: { order: 'a', cents: 700 } }])
+    await shop.pass(5 * MINUTE)
+
+    const found = await search(['order.paid', ...expected.sees].join(' --type '))
+    const wrong = found.filter((event) => amountOf(event).cents !== 700)
+    // The script runs twice.
+    for (const event of [...wrong, ...wrong]) {
+      const data = { order: 'a', cents: 700, wrongCents: amountOf(event).cents }
+      await transact([{ ...due, type: 'invoice.corrected', key: `corrected/${event.id}`, data }])
+    }
+    expect(await shop.finish()).toEqual({})
+    expect(revenue).toBe(expected.revenue)
+  })
+
   describe('one of two handlers has run a timer before the pause', () => {
     const TIMER = { source: 'shop', type: 'order.unpaid', data: { order: 'a' } }
     const MAIL = { source: 'shop', type: 'mail.requested', data: 'a' }
