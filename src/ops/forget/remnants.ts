@@ -1,7 +1,8 @@
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import { READ_AGE_MS } from '../../dispatch/relay-rows.ts'
-import { stateOf } from '../../ledger/format/state.ts'
+import { isClosed, stateOf } from '../../ledger/format/state.ts'
 import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { type FoundEvent, hasUnreadableBody } from '../find/find-event.ts'
 import { pluralize } from '../format.ts'
@@ -104,21 +105,39 @@ export async function remnantsInEffects(
 ): Promise<readonly Remnant[]> {
   const erasedById = new Map(events.map((event) => [event.id, event]))
   const remains: Remnant[] = []
-  for await (const { names, writtenBy, at } of readEffects(events.flatMap(({ ledgerEntries }) => ledgerEntries))) {
-    const { id } = names
-    const erased = erasedById.get(id)
-    const mayHaveExpired = at + KEEP_RELAYED_SECONDS * 1000 < clock.now()
+  for (const cause of events.flatMap(({ ledgerEntries }) => ledgerEntries))
+    for await (const { names, writtenBy, at } of readEffects([cause])) {
+      const { id } = names
+      const effect = erasedById.get(id)
+      // A replay of the cause moves `at` forward. The effect's own ledger rows can show that it is older.
+      const writtenBefore = Math.min(at, ...[cause, ...(effect?.ledgerEntries ?? [])].map(lastRunAt))
+      const mayHaveExpired = writtenBefore + KEEP_RELAYED_SECONDS * 1000 < clock.now()
 
-    if (erased === undefined) {
-      const text = `${writtenBy} has just written it. Run \`forget\` again`
-      remains.push({ where: 'outbox', name: outboxTable, id, text })
-    } else if (erased.row === undefined && !mayHaveExpired) {
-      const text = 'its row is not in this outbox. Forget it there, with --system'
-      remains.push({ where: 'outbox', name: `of ${writtenBy}`, id, text })
+      if (effect === undefined) {
+        const text = `${writtenBy} has just written it. Run \`forget\` again`
+        remains.push({ where: 'outbox', name: outboxTable, id, text })
+      } else if (effect.row === undefined && !mayHaveExpired) {
+        remains.push({ where: 'outbox', name: `of ${writtenBy}`, id, text: notInOutboxText(effect) })
+      }
     }
-  }
 
   return remains
+}
+
+/**
+ * Returns a time by which the handler's last run had ended, in epoch milliseconds. Closing a ledger row, as `forget`
+ * does, moves `changed` forward, but keeps the last lease. A row that was never claimed has the lease 0.
+ */
+function lastRunAt({ row }: LedgerEntry): number {
+  if (row === undefined) return Number.POSITIVE_INFINITY
+  return isClosed(row) && row.lease > 0 ? Math.min(row.changed, row.lease) : row.changed
+}
+
+/** Only a ledger row of the effect's first round shows that its outbox row is too young to have expired. */
+function notInOutboxText({ ledgerEntries }: FoundEvent): string {
+  return ledgerEntries.some(({ row }) => row?.round === 0)
+    ? 'its row is not in this outbox. Forget it there, with --system'
+    : 'its row is not in this outbox, and may have expired. If that handler writes to another outbox, forget it there, with --system'
 }
 
 /**
