@@ -17,6 +17,7 @@ import type { CheckedSystem } from '../system.ts'
 import { findSuspectQueues } from './delayed-copies.ts'
 import { type EraseResult, idsOf } from './erase.ts'
 import { COUNT_LAG_MS, LONGEST_DELAY_MS, type Remnant } from './remnants.ts'
+import { remnantsInUnparsed } from './unparsed-letters.ts'
 
 /*
  * A dead letter has a copy in a DLQ. Once the tables are erased, `forget` reads the DLQs and deletes the copies of the
@@ -27,6 +28,7 @@ import { COUNT_LAG_MS, LONGEST_DELAY_MS, type Remnant } from './remnants.ts'
  *   3. The ledger expects a copy, but SQS did not return it.
  *   4. SQS counts further messages that it did not return, and that the ledger does not explain.
  *   5. The DLQ has delayed messages, and one of them may be a copy. If nothing suggests that, it is only a warning.
+ *   6. The event is also a dead letter under another id, because a consumer could not parse its message.
  */
 
 type ErasedCopies = {
@@ -98,7 +100,8 @@ export async function eraseCopies(
     if (delayed !== 0) await reportDelayed(pass, { queueUrl, delayed, isSuspect: suspectUrls.includes(queueUrl) })
   }
 
-  return pass.result
+  const unparsed = await remnantsInUnparsed(found, stored.letters, search.signal)
+  return { ...pass.result, remains: [...pass.result.remains, ...unparsed] }
 }
 
 const NOT_DELETED = 'SQS did not delete its copy. Run `forget` again'

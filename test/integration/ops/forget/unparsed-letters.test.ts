@@ -1,0 +1,107 @@
+import { describe, expect, it } from 'vitest'
+import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { asks, refused } from '../../../support/faults/wire.ts'
+import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+const SCAN = { ...ANN, onEstimate: () => true }
+const UNDELIVERED = { ...SCAN, undelivered: true }
+const ERASED = { id: 'csv/1' }
+
+const decode = (line: string) => ({ id: line.split(';')[0] ?? '', source: 'csv', type: 'order.placed', data: line })
+const brokenDecode = (): never => {
+  throw new Error('broken')
+}
+
+async function unparsedIds({ direct }: WiredShop): Promise<string[]> {
+  const { items } = await listDeadLetters(direct)
+  return items.filter(({ handler }) => handler === 'c/-').map(({ id }) => id)
+}
+
+async function redriveAndRun(shop: WiredShop, id: string): Promise<void> {
+  await redrive(shop.direct, { ...ANN, select: { ids: [id] } })
+  await shop.run(5 * MINUTE)
+}
+
+/** The foreign events 1 and 2 die in their handler. Then `decode` breaks, and the event `redriven` is redriven. */
+async function openBrokenShop(redriven: string, fifo = true) {
+  const shop = openWiredShop({ decode, fifo })
+  shop.send('1;secret')
+  shop.send('2;other')
+  await shop.run()
+  shop.deploy({ decode: brokenDecode })
+  await redriveAndRun(shop, redriven)
+  const [newId = ''] = await unparsedIds(shop)
+  return { shop, newId }
+}
+
+describe('`forget` of an event whose message could not be parsed', () => {
+  it.each([true, false])('reports the new id of its redrive until that is forgotten (FIFO: %s)', async (fifo) => {
+    const { shop, newId } = await openBrokenShop('csv/1', fifo)
+
+    await forget(shop.system, ERASED, UNDELIVERED)
+    await shop.run(5 * MINUTE)
+    expect((await forget(shop.system, ERASED, UNDELIVERED)).remains).toEqual([
+      { where: 'ledger', name: 'ledger-c', id: newId, text: expect.stringContaining('Forget it by the new id') },
+    ])
+    expect(await unparsedIds(shop)).toEqual([newId])
+
+    expect(await forget(shop.system, { id: newId }, SCAN)).toEqual({ row: 'not-found', entries: 1, messages: 1 })
+    expect(await forget(shop.system, ERASED, SCAN)).not.toHaveProperty('remains')
+    expect(shop.search('secret')).toEqual([])
+  })
+
+  it('reports the latest id after a second redrive', async () => {
+    const { shop, newId } = await openBrokenShop('csv/1')
+    await redriveAndRun(shop, newId)
+    const [latest] = await unparsedIds(shop)
+
+    expect(latest).not.toBe(newId)
+    expect((await forget(shop.system, ERASED, UNDELIVERED)).remains).toContainEqual(
+      expect.objectContaining({ id: latest }),
+    )
+  })
+
+  it('reports an event of the outbox that `decodeFirst` has rejected', async () => {
+    const shop = openWiredShop({ decode: brokenDecode, decodeFirst: true })
+    const [id] = await shop.order(['a'])
+    const [newId] = await unparsedIds(shop)
+    await shop.order(['b'])
+    shop.skip(5 * MINUTE)
+
+    expect((await forget(shop.system, { id }, SCAN)).remains?.map((one) => one.id)).toEqual([newId])
+  })
+
+  it('fails if the ledger cannot be read, instead of reporting a complete erasure', async () => {
+    const { shop, newId } = await openBrokenShop('csv/1')
+    shop.operator.always(asks('Query', newId), refused())
+
+    await expect(forget(shop.system, ERASED, UNDELIVERED)).rejects.toMatchObject({ name: 'InternalServerError' })
+  })
+})
+
+describe('`forget` ignores an unparsable dead letter', () => {
+  it('of another event', async () => {
+    const { shop } = await openBrokenShop('csv/2')
+
+    expect(await forget(shop.system, ERASED, UNDELIVERED)).not.toHaveProperty('remains')
+    expect(shop.search('secret')).toEqual([])
+  })
+
+  it('whose stored message is damaged', async () => {
+    const { shop, newId } = await openBrokenShop('csv/2')
+    const part = shop.rows.items().find(({ pk, data }) => pk?.S === newId && data !== undefined)
+    expect(part).toBeDefined()
+    shop.rows.put({ ...part, data: { B: Buffer.from('damaged') } } as never)
+
+    expect(await forget(shop.system, ERASED, UNDELIVERED)).not.toHaveProperty('remains')
+  })
+
+  it('without reading it, if the event was handled in its first round', async () => {
+    const { shop, newId } = await openBrokenShop('csv/2')
+    shop.fix()
+    const [id] = await shop.order(['a'])
+
+    expect(await forget(shop.system, { id }, SCAN)).not.toHaveProperty('remains')
+    expect(shop.operator.requests.filter(asks('Query', newId))).toEqual([])
+  })
+})
