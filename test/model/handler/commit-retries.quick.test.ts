@@ -1,0 +1,151 @@
+import { describe, expect, it } from 'vitest'
+import type { OutboxError } from '../../../src/base/errors.ts'
+import { cancellationError } from '../../../src/testing/dynamodb/dynamo-writes.ts'
+import { START } from '../simulator/simulator.ts'
+import { DAY, increment } from '../simulator/site.ts'
+import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite } from './commit-site.ts'
+
+type Reason = { Code: string; Item?: unknown }
+type Transaction = { TransactItems: unknown[] }
+
+const keyed = (count: number) => Array.from({ length: count }, (_, n) => followUp({ key: `mail-${n}` }))
+const reasonsOf = (error: unknown) => (error as { CancellationReasons: Reason[] }).CancellationReasons
+
+/** Passes each transaction to `transact` after 40 ms, and answers other requests after 5 ms. Returns when each began. */
+function onTransaction(site: CommitSite, transact: (apply: () => unknown, input: Transaction) => Promise<unknown>) {
+  const times: number[] = []
+  site.wire.takeOver(async ({ clock }, { op, input, apply }) => {
+    const isTransaction = op === 'TransactWriteItems'
+    if (isTransaction) times.push(clock.now())
+    await clock.sleep(isTransaction ? 40 : 5)
+    return (isTransaction ? transact(apply, input as Transaction) : apply()) as never
+  })
+  return times
+}
+
+/** Cancels a transaction as `apply` does, with the reasons that `change` returns. */
+const withReasons = (change: (reasons: Reason[]) => Reason[]) => async (apply: () => unknown) => {
+  try {
+    return await apply()
+  } catch (error) {
+    throw cancellationError(change(reasonsOf(error)) as never)
+  }
+}
+
+const onlyFirst = (reasons: Reason[]) => {
+  const first = reasons.findIndex(({ Code }) => Code !== 'None')
+  return reasons.map((reason, n) => (n === first ? reason : { Code: 'None' }))
+}
+
+describe.for(COMMITTERS)('a commit in %s', (runner) => {
+  it.for([
+    ['all failed conditions', (reasons: Reason[]) => reasons, 2],
+    ['one failed condition at a time', onlyFirst, 91],
+  ] as const)(
+    'finishes a page of 90 duplicates in ten seconds if DynamoDB reports %s',
+    async ([, report, requests]) => {
+      const events = keyed(90)
+      const tenSeconds = { functionMs: 10_000, leaseSeconds: 10, onceLease: () => ({ leaseSeconds: 9 }) }
+      const site = openCommitSite(runner, ({ commit }) => commit([increment('count')], { events, next: 2 }), tenSeconds)
+      await site.produce(events)
+      const times = onTransaction(site, withReasons(report))
+
+      expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
+      expect(site.runs).toEqual([{ attempt: 1 }, { attempt: 1, cursor: 2 }])
+      expect(site.effects).toEqual(['count'])
+      expect(times.length).toEqual(requests + 1)
+    },
+  )
+
+  it.for([
+    ['in time', false],
+    ['at the deadline', true],
+  ] as const)('that begins %s retries a conflict only until the deadline', async ([, isLate]) => {
+    const events = keyed(1)
+    const site = openCommitSite(runner, async ({ commit, untilDeadline }) => {
+      if (isLate) await untilDeadline()
+      await commit([increment('count')], { events, next: 2 })
+    })
+    await site.produce(events)
+    // The first request finds the duplicate, and all others meet another transaction.
+    const times = onTransaction(site, async (apply, { TransactItems }) => {
+      if (times.length === 1) return apply()
+      throw cancellationError(TransactItems.map((_, n) => ({ Code: n === 0 ? 'TransactionConflict' : 'None' })))
+    })
+
+    site.write('g')
+    await site.until(() => site.runs[0]?.code !== undefined, 60_000)
+    expect(site.runs[0]).toEqual({ attempt: 1, code: 'TRANSACTION_BUSY' })
+    const triedMs = Math.max(...times) - Math.min(...times)
+    expect(triedMs).toBeLessThanOrEqual(isLate ? 40 : DEADLINE_MS)
+    expect(triedMs).toBeGreaterThanOrEqual(isLate ? 40 : DEADLINE_MS - 1000)
+    expect(site.effects).toEqual([])
+  })
+
+  it("of a page with events names the handler's failed item, and lets it commit something else", async () => {
+    const Item = { pk: { S: 'taken' }, sk: { S: '-' } }
+    const Put = { TableName: 'data', Item, ConditionExpression: 'attribute_not_exists(pk)' }
+    const failing = { Put: { ...Put, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' as const } }
+    const errors: OutboxError[] = []
+    const site = openCommitSite(runner, async ({ commit }) => {
+      const options = { events: [followUp()], next: 2 }
+      await commit([increment('first'), failing], options).catch((error) => errors.push(error))
+      await commit([increment('second')], options)
+    })
+    site.data.put(Item)
+
+    expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
+    expect(errors).toMatchObject([{ code: 'CONDITION_FAILED', details: { index: 1, item: Item } }])
+    expect(site.effects).toEqual(['taken', 'second'])
+  })
+
+  it.for([2, undefined])('names the event that DynamoDB calls invalid, with next: %s', async (next) => {
+    const messages: string[] = []
+    const site = openCommitSite(runner, ({ commit }) =>
+      commit([], { events: keyed(2), next }).catch((error) => messages.push(error.message)),
+    )
+    onTransaction(site, async (apply, { TransactItems }) => {
+      if (!JSON.stringify(TransactItems).includes('mail-0')) return apply()
+      const isFirstEvent = (n: number) => n === TransactItems.length - 2
+      throw cancellationError(TransactItems.map((_, n) => ({ Code: isFirstEvent(n) ? 'ValidationError' : 'None' })))
+    })
+
+    expect(await site.play()).toMatchObject({ state: 'dead', hasNextRun: true })
+    expect(messages).toEqual(Array(3).fill(expect.stringContaining('DynamoDB refused events[0] (ValidationError)')))
+  })
+
+  it('does not pass the deadline for a taken sequence number, although it reads a waiting event to cancel', async () => {
+    const site = openCommitSite(runner, async ({ commit, untilDeadline }) => {
+      await untilDeadline()
+      await commit([], { events: [followUp({ group: 'list' })], cancels: [{ source: 'mail', key: 'waiting' }] })
+    })
+    await site.produce([followUp({ key: 'waiting', deliverAt: new Date(START + DAY) })])
+    // Another producer takes each number first. The reasons have no items, so the commit reads its rows.
+    const times = onTransaction(site, (apply, { TransactItems }) => {
+      const { Put } = TransactItems[1] as { Put: { Item: Record<string, never> } }
+      site.outbox.put({ ...Put.Item, id: { S: 'of another producer' } })
+      return withReasons((reasons) => reasons.map(({ Code }) => ({ Code })))(apply)
+    })
+
+    site.write('g')
+    await site.until(() => site.runs[0]?.code !== undefined, 60_000)
+    expect(site.runs[0]).toEqual({ attempt: 1, code: 'TRANSACTION_BUSY' })
+    expect(times.length).toEqual(1)
+  })
+})
+
+it('stops sending a commit after two minutes, although each request finds a new duplicate', async () => {
+  const events = keyed(90)
+  const site = openCommitSite('Lambda consumer', ({ commit }) => commit([], { events }), { functionMs: 900_000 })
+  await site.produce(events)
+  const slowly = withReasons(onlyFirst)
+  const times = onTransaction(site, async (apply) => {
+    await new Promise<void>((resolve) => site.scheduler.in(3960, resolve))
+    return slowly(apply)
+  })
+
+  site.write('g')
+  await site.until(() => site.runs[0]?.code !== undefined, 600_000)
+  expect(site.runs[0]).toEqual({ attempt: 1, code: 'TRANSACTION_BUSY' })
+  expect(times.length).toEqual(30)
+})
