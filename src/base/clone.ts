@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { isObject, isPlain } from './members.ts'
 
 /**
@@ -16,4 +17,15 @@ export function cloneInRealm<Value extends object>(value: Value): Value {
     if (!ArrayBuffer.isView(object)) for (const member of Object.values(object).filter(isObject)) objects.add(member)
   }
   return copy
+}
+
+/** Returns an equal copy, or the value itself if it contains something that cannot be cloned, such as a class instance. */
+export function cloneIfPossible(value: unknown): unknown {
+  try {
+    const { copy } = cloneInRealm({ copy: value })
+    return isDeepStrictEqual(copy, value) ? copy : value
+  } catch {
+    // `structuredClone` throws for a function.
+    return value
+  }
 }

@@ -1,4 +1,5 @@
 import type { Backoff } from '../../base/backoff.ts'
+import { cloneIfPossible } from '../../base/clone.ts'
 import { isOutboxError, OutboxError, permanentError } from '../../base/errors.ts'
 import { checkShortName } from '../../base/handler-names.ts'
 import { isText, omitUndefined } from '../../base/members.ts'
@@ -232,9 +233,12 @@ type Kind = { readonly type: string; readonly schema?: StandardSchema }
  */
 async function validated(kinds: readonly Kind[], { type, data }: Event): Promise<unknown> {
   let paths: readonly string[] | undefined
-  for (const { schema } of kinds.filter((kind) => kind.type === type).reverse()) {
+  const versions = kinds.filter((kind) => kind.type === type).reverse()
+  for (const [n, { schema }] of versions.entries()) {
     if (schema === undefined) return data
-    const validation = await validateData({ schema }, data)
+    // A schema can change the data in place, and then reject it. The next one must get the data as it was sent.
+    const isLast = n === versions.length - 1
+    const validation = await validateData({ schema }, isLast ? data : cloneIfPossible(data))
     if (validation.ok) return validation.value
     paths ??= validation.paths
   }

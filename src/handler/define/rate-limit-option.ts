@@ -23,7 +23,8 @@ export type RateLimit<Limited extends Event = Event> = {
   readonly name?: string
   /**
    * Applies the limit separately to each value that this function returns, such as a tenant id. Events without a value
-   * share one limit. If the function throws, the attempt fails. Default: one limit for all events.
+   * share one limit. The function gets a copy of the event. If it throws, the attempt fails. Default: one limit for
+   * all events.
    */
   readonly key?: (event: Limited) => string | number | bigint | null | undefined
 }

@@ -42,7 +42,7 @@ export type Job = {
       /** If true, `ctx.commit` writes events and cancels even if the handler has finished this event before. */
       readonly eventsAgain?: boolean | undefined
       readonly rate?: Rate | undefined
-      /** Returns this event's rate-limit key, by calling the user's `rateLimit.key` function. */
+      /** Returns this event's rate-limit key, by calling the user's `rateLimit.key` with a copy of the event. */
       readonly rateKey?: () => unknown
       /** Calls the handler's `when` filter with a copy of the event. */
       readonly when?: (() => unknown) | undefined
@@ -175,7 +175,7 @@ export function planJob(
 
   const limited = rateLimit && {
     rate: rateNamed(name, rateLimit),
-    rateKey: () => rateLimit.key?.(event),
+    rateKey: () => rateLimit.key?.(copyEvent(event, decodeAgain)),
   }
   return {
     kind: 'run',
