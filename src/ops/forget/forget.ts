@@ -107,7 +107,9 @@ const CONCURRENCY = 8
  * wrote, so forget those one by one.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
- * a dead letter.
+ * a dead letter. But after 30 days, a key no longer finds a dead outbox row in a group, such as a worker's dead letter,
+ * and the report does not warn about it. Find that row with `listDeadLetters` and its option `data`, and forget it by
+ * its id.
  *
  * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
  * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),

@@ -1,0 +1,69 @@
+import { expect, it } from 'vitest'
+import { on, permanentError } from '../../../src/consumer/index.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { runWorker } from '../../../src/worker/index.ts'
+import { contains } from '../../support/setups/wired-shop.ts'
+import { REGION, silent } from '../simulator/simulator.ts'
+import { DAY, MINUTE, openShop, type Shop } from './harness/shop.ts'
+
+const KEY = 'order/17'
+const WORKERS = '--worker-source shop --ledger-table ledger'
+
+const tablesWith = (shop: Shop, text: string): string[] =>
+  ['outbox', 'ledger'].filter((name) => contains(shop.table(name).items(), text))
+
+const sell = on('sold', 'sell', ({ data }) => {
+  if (data === 'secret-old') throw permanentError(`Cannot sell to ${data}`)
+})
+
+/** Writes an event with `KEY` in a group, and runs a worker until it is handled or dead. */
+async function writeAndWork(shop: Shop, data: string): Promise<void> {
+  const process = shop.simulator.spawn('consumer')
+  const table = { client: shop.simulator.dynamo.clientFor(process), clock: process.clock, tableName: 'outbox' }
+  const events = [{ source: 'shop', type: 'sold', key: KEY, group: 'customer-9', data }]
+  await shop.perform(() => createOutbox({ ...table, delivery: 'worker' }).transact({ events }))
+
+  const stop = new AbortController()
+  const ledger = createLedger({ ...table, tableName: 'ledger' })
+  const options = { name: 'shop', source: 'shop', region: REGION, logger: silent, signal: stop.signal }
+  const running = runWorker({ ...table, ...options, ledger, handlers: [sell] })
+  await shop.pass(MINUTE / 2)
+  await shop.perform(() => {
+    stop.abort()
+    return running
+  })
+}
+
+async function openWithDeadRow(days: number): Promise<Shop> {
+  const shop = openShop(1, () => ({ consumers: { shop: undefined } }))
+  shop.traffic.isOn = false
+  await writeAndWork(shop, 'secret-old')
+  await shop.pass(days * DAY)
+  shop.expire()
+  return shop
+}
+
+it("a worker's old dead letter outlasts `forget` of its reused key, until `dead-letters --data` finds it", async () => {
+  const shop = await openWithDeadRow(31)
+  await writeAndWork(shop, 'secret-new')
+
+  await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
+  expect(tablesWith(shop, 'secret-new')).toEqual([])
+  expect(tablesWith(shop, 'secret-old')).toEqual(['outbox'])
+
+  const page = await shop.read('operate/forget.md')
+  page.says(
+    'Look for the key in the `body` of each item of `dead-letters --data --json`, and forget that item by its `id`',
+  )
+  const { items } = JSON.parse((await page.type('dead-letters --data --json', 1)).out)
+  for (const { id, body } of items) if (body.includes(KEY)) await shop.type(`forget ${id} ${WORKERS} --yes`, 0)
+  expect(tablesWith(shop, 'secret')).toEqual([])
+})
+
+it("control: its key finds a worker's dead letter for 30 days", async () => {
+  const shop = await openWithDeadRow(29)
+
+  await shop.type(`forget shop ${KEY} ${WORKERS} --yes`, 0)
+  expect(tablesWith(shop, 'secret')).toEqual([])
+})
