@@ -20,7 +20,7 @@ import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
-import type { PlannedWaits } from './planned.ts'
+import { LATE_MS, type PlannedWaits } from './planned.ts'
 import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
@@ -114,7 +114,7 @@ export function judgeStatus(
     ],
     notes: [
       ...unrouted.map((row) => ({ kind: 'no-route', text: noRouteText(row) })),
-      ...aboutUnpolled(backlogs),
+      ...aboutUnpolled(facts, backlogs),
       ...planned.notes,
       ...longQueueNotices(facts),
       ...aboutLeftovers(leftover),
@@ -138,11 +138,14 @@ function* aboutOutbox(
   unrouted: readonly RowSummary[],
 ): Generator<InternalConcern> {
   const { at, sweepers, pending, waiting, workers, dead, consumers } = facts
-  const hasOnlyWorkers = workers.length > 0 && consumers.length + pending.count + waiting.count === 0
+  const mayHaveOnlyWorkers = consumers.length + pending.count + waiting.count === 0
+  const hasOnlyWorkers = mayHaveOnlyWorkers && workers.length > 0
+  // Idle workers leave no row in the index, so only the operator can tell that there are any.
+  const ifWorkers = mayHaveOnlyWorkers ? '. If you have only workers, name their sources with --worker-source' : ''
   if (sweepers.length === 0 && outboxTable !== undefined && !hasOnlyWorkers)
     yield {
       kind: 'no-sweeper',
-      text: 'the sweeper has never run, which is normal only in the first minutes of a deployment',
+      text: `the sweeper has never run, which is normal only in the first minutes of a deployment${ifWorkers}`,
       command: 'doctor',
     }
   for (const { region, agoMs, at: since } of sweepers.filter(({ agoMs }) => agoMs > SWEEPER_LATE_MS))
@@ -279,15 +282,23 @@ const NOT_POLLED = 'and none is in flight, so its event source mapping may have 
 /**
  * Notes the queues that nothing seems to poll, until their age makes them a problem. A sound queue looks the same for a
  * moment, so the note needs a message that is over a minute old.
+ *
+ * Beside a planned wait, the age does not make it a problem, so the note stays. It is left out while a turn is near,
+ * because the waiting message then becomes visible in a sound queue too.
  */
-function aboutUnpolled(backlogs: readonly Backlog[]): readonly Notice[] {
-  return backlogs
-    .filter(({ inFlight, ageMs = 0 }) => inFlight === 0 && ageMs > 60_000 && ageMs <= OLD_MESSAGE_MS)
-    .map(({ name, visible }) => ({
-      kind: 'unpolled',
-      text: `${name} has ${pluralize(visible, 'message')} queued, and none in flight. If that lasts, check its event source mapping:`,
-      command: 'doctor',
-    }))
+function aboutUnpolled({ at }: StatusFacts, backlogs: readonly Backlog[]): readonly Notice[] {
+  const seemsUnpolled = (backlog: Backlog): boolean => {
+    const { inFlight, ageMs = 0, planned = [] } = backlog
+    if (inFlight > 0 || ageMs <= 60_000) return false
+    if (ageMs <= OLD_MESSAGE_MS) return true
+    return drainsInTime(backlog) && planned.every(({ nextAt }) => nextAt > at + LATE_MS)
+  }
+
+  return backlogs.filter(seemsUnpolled).map(({ name, visible }) => ({
+    kind: 'unpolled',
+    text: `${name} has ${pluralize(visible, 'message')} queued, and none in flight. If that lasts, check its event source mapping:`,
+    command: 'doctor',
+  }))
 }
 
 function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
