@@ -1,6 +1,7 @@
 import { CreateQueueCommand, type SQSClient } from '@aws-sdk/client-sqs'
 import { hash } from '../../base/built-ins.ts'
 import type { Clock } from '../../base/clock.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
 import { LOCAL_ACCOUNT, queueArn } from '../lambda-events.ts'
@@ -22,7 +23,10 @@ export type LocalQueueOptions = {
   readonly visibilityTimeoutSeconds?: number
   /** Also creates the dead-letter queue `<name>-dead`. Default: false. */
   readonly deadLetter?: boolean
-  /** After this many receives, a message moves to the dead-letter queue. 1–1000. Default: 1000. */
+  /**
+   * After this many receives, a message moves to the dead-letter queue. As on AWS, it keeps its id, `SentTimestamp` and
+   * `ApproximateFirstReceiveTimestamp`, and only a FIFO queue restarts its retention period. 1–1000. Default: 1000.
+   */
   readonly maxReceiveCount?: number
   /** Other attributes of `CreateQueue`. Messages expire only if you set `MessageRetentionPeriod`. */
   readonly attributes?: Readonly<Record<string, string>>
@@ -94,10 +98,9 @@ type AcceptedMessage = MessageIds & {
   readonly isNew: boolean
 }
 
-/**
- * The original message id and the source queue's ARN, which a message carries when it moves to the dead-letter queue.
- */
-type MovedMessage = Pick<StoredMessage, 'messageId' | 'deadLetterSource'>
+/** What a message carries when it moves to the dead-letter queue: its id, its timestamps and the source queue's ARN. */
+type MovedMessage = Pick<StoredMessage, 'messageId' | 'deadLetterSource'> &
+  Partial<Pick<StoredMessage, 'sentAt' | 'firstReceivedAt'>>
 
 type QueueOptions = {
   readonly name: string
@@ -165,7 +168,8 @@ function createLocalQueue(options: QueueOptions): LocalQueue {
   }
 
   const accept: LocalQueue['accept'] = (message, moved) => {
-    if (!('MessageBody' in message)) return accept(toEntry(message), message)
+    if (!('MessageBody' in message))
+      return accept(toEntry(message), { messageId: message.messageId, deadLetterSource: message.deadLetterSource })
 
     const { MessageBody: body, MessageGroupId: groupId, MessageAttributes = {} } = message
     const now = clock.now()
@@ -181,7 +185,8 @@ function createLocalQueue(options: QueueOptions): LocalQueue {
     }
     if (key !== undefined) known.set(key, ids, now)
 
-    state.add({
+    const sentAt = moved?.sentAt ?? now
+    const stored: StoredMessage = {
       ...ids,
       body,
       md5OfBody: hash('md5', body),
@@ -189,10 +194,13 @@ function createLocalQueue(options: QueueOptions): LocalQueue {
       groupId,
       deduplicationId,
       deadLetterSource: moved?.deadLetterSource,
-      sentAt: now,
+      sentAt,
+      ...omitUndefined({ firstReceivedAt: moved?.firstReceivedAt }),
       visibleAt: now + (message.DelaySeconds ?? Number(attributes['DelaySeconds'])) * 1000,
       receiveCount: 0,
-    })
+    }
+    // Only a FIFO queue restarts the retention period of a moved message.
+    state.add(stored, fifo ? now : sentAt)
     changed()
     return { ...ids, isNew: true }
   }
@@ -201,11 +209,13 @@ function createLocalQueue(options: QueueOptions): LocalQueue {
    * Moves a message to the dead-letter queue. Its message id is used as the deduplication id, so that the DLQ does not
    * drop it as a duplicate of another message.
    */
-  const moveTo = (target: LocalQueue, { messageId, body, attributes: MessageAttributes, groupId }: StoredMessage) =>
+  const moveTo = (target: LocalQueue, message: StoredMessage): void => {
+    const { messageId, body, attributes: MessageAttributes, groupId, sentAt, firstReceivedAt } = message
     target.accept(
       { MessageBody: body, MessageAttributes, MessageGroupId: groupId, MessageDeduplicationId: messageId },
-      { messageId, deadLetterSource: arn },
+      { messageId, deadLetterSource: arn, sentAt, ...omitUndefined({ firstReceivedAt }) },
     )
+  }
 
   const deadLetterRule = (): { maxReceiveCount: number; deadLetter: (message: StoredMessage) => void } | undefined => {
     const policy = parsePolicy(attributes['RedrivePolicy'])
@@ -213,7 +223,7 @@ function createLocalQueue(options: QueueOptions): LocalQueue {
     return (
       target && {
         maxReceiveCount: Number(policy.maxReceiveCount),
-        deadLetter: (message) => void moveTo(target, message),
+        deadLetter: (message) => moveTo(target, message),
       }
     )
   }

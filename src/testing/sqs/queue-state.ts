@@ -40,7 +40,8 @@ export type HandleResult =
   | 'too-long'
 
 type QueueState = {
-  readonly add: (message: StoredMessage) => void
+  /** The message's retention period begins at `retainedSince`. Default: when it was sent. */
+  readonly add: (message: StoredMessage, retainedSince?: number) => void
   /** Returns up to `max` visible messages, and hides them for `visibilityMs`. */
   readonly receive: (request: ReceiveRequest) => StoredMessage[]
   readonly delete: (handle: string, now: number) => HandleResult
@@ -51,8 +52,8 @@ type QueueState = {
    * already become visible after `since`, returns that past time.
    */
   readonly nextVisibleAt: (since: number) => number | undefined
-  /** Deletes all messages that were sent at or before `sentUntil`, including in-flight and delayed messages. */
-  readonly expire: (sentUntil: number) => void
+  /** Deletes all messages whose retention period began at or before `until`, including in-flight and delayed ones. */
+  readonly expire: (until: number) => void
   readonly purge: () => void
 }
 
@@ -92,7 +93,9 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
   const groups = new Map<string, Group>()
   const handles = new Map<string, StoredMessage>()
   const spent = new Set<string>()
-  const all = createHeap<StoredMessage>(({ sentAt }) => sentAt)
+  const retentionStarts = new WeakMap<StoredMessage, number>()
+  const retentionStart = (message: StoredMessage): number => retentionStarts.get(message) ?? message.sentAt
+  const all = createHeap<StoredMessage>(retentionStart)
   /**
    * The in-flight and delayed messages, ordered by `visibleAt`. `showUntil` removes a message once that time has
    * passed.
@@ -198,12 +201,13 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     return taken
   }
 
-  const expire: QueueState['expire'] = (sentUntil) => {
-    for (let next = all.first(); next !== undefined && next.sentAt <= sentUntil; next = all.first()) remove(next)
+  const expire: QueueState['expire'] = (until) => {
+    for (let next = all.first(); next !== undefined && retentionStart(next) <= until; next = all.first()) remove(next)
   }
 
   return {
-    add: (message) => {
+    add: (message, retainedSince) => {
+      if (retainedSince !== undefined) retentionStarts.set(message, retainedSince)
       groupOf(message).messages.push(message)
       all.add(message)
       hide(message, message.visibleAt)
