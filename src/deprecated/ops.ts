@@ -68,10 +68,12 @@ export async function redriveMessages(
   checkQueuePair(queue)
 
   const report = { redriven: 0, failed: 0, left: 0 }
-  const returns = createRedriveTracker()
-  const send = createOrderedSend()
+  const sentIds = new Set<string>()
+  const returns = createRedriveTracker(sentIds)
+  const send = createOrderedSend(sentIds)
   await walkDeadLetters(queue, async (messages) => {
-    const chosen = messages.filter((message) => !returns.has(message) && select(readDeadLetter(message)))
+    returns.noteReceived(messages)
+    const chosen = messages.filter((message) => !returns.hasReturned(message) && select(readDeadLetter(message)))
     for (const message of chosen) returns.add(message)
     const copies = chosen.map((message) => messageFromDlqCopy(message))
     const moved = await deleteFromDlq(queue, await send(queue, copies))

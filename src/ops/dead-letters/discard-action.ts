@@ -53,6 +53,7 @@ async function discardTargets(
 
   for (const target of targets) {
     const resolution = refusalOf(run, target.letter) ?? resolutions[allowed.indexOf(target)] ?? PLANNED
+    if (resolution === PLANNED) run.unstopped.add(target.letter.item)
     // A failed write may still have taken effect, so it has no outcome.
     const mayHaveFailed = resolution.outcome === 'left' && errors.length > 0
     if (!mayHaveFailed) onResult(target, resolution)

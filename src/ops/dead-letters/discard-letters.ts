@@ -15,7 +15,8 @@ import { type CheckedSystem, consumerPart } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { namesakesOf, runsHandler } from '../wiring/namesakes.ts'
-import type { Selector, SelectorOptions } from './choose-letters.ts'
+import type { Selector } from './choose-letters.ts'
+import type { UnstoppedHandlers } from './unstopped-handlers.ts'
 
 /*
  * Which ledger rows does `discard` close for a dead letter? That depends on where its SQS message is.
@@ -33,6 +34,7 @@ import type { Selector, SelectorOptions } from './choose-letters.ts'
 type Discarding = {
   readonly system: CheckedSystem
   readonly unchecked: SkippedChecks
+  readonly unstopped: UnstoppedHandlers
   readonly act: HistoryEntry
   readonly judge: Selector
   readonly onNewHold: (letter: DeadLetter) => void
@@ -52,7 +54,7 @@ const DENIED =
  * `onError`, and gives that dead letter the outcome `left`.
  */
 export function createDiscard(
-  { system, unchecked }: SelectorOptions & { readonly unchecked: SkippedChecks },
+  { system, unchecked, unstopped }: Pick<Discarding, 'system' | 'unchecked' | 'unstopped'>,
   act: HistoryEntry,
   judge: Selector,
   onError: (error: unknown) => void,
@@ -61,6 +63,7 @@ export function createDiscard(
   const discarding: Discarding = {
     system,
     unchecked,
+    unstopped,
     act,
     judge,
     onNewHold,
@@ -81,20 +84,23 @@ export function createDiscard(
 
 /** Closes the dead letter's row, unless the row is gone, is no longer selected, or its handler has finished first. */
 async function discardStored(discarding: Discarding, listed: DeadLetter): Promise<Resolution> {
-  const { system, judge, onNewHold } = discarding
+  const { system, judge, onNewHold, unstopped } = discarding
   const entry = await readLedgerEntry(listed.ledger, listed)
   rememberBody(listed, entry)
   if (entry === undefined) return { outcome: 'left' }
 
-  // This is also the only place that sees the row right before the write, so it reports a new hold.
+  // This is also the only place that sees the row right before the write, so it reports a new hold. The row may
+  // also have been redriven since the listing.
+  let current = listed
   const mayClose = (latest: LedgerEntry): boolean => {
-    const current = storedLetter(system, latest)
+    current = storedLetter(system, latest)
     if (judge(current) !== 'chosen') return false
 
     if (current.hold !== undefined && current.hold !== listed.hold) onNewHold(current)
     return true
   }
   const result = await closeRow(discarding, entry, mayClose, { mayBeQueued: true })
+  if (result === 'closed') unstopped.add(current.item)
   return { outcome: result === 'closed' ? 'done' : 'left' }
 }
 
@@ -119,6 +125,7 @@ async function discardOnlyInDlq(discarding: Discarding, letter: DeadLetter, copy
     if ((await closeRow(discarding, entry, mayClose)) === 'refused') return { outcome: 'left' }
 
   await addMissingRows(discarding, letter, copy)
+  discarding.unstopped.add(letter.item)
   return { outcome: 'done' }
 }
 

@@ -12,6 +12,7 @@ import type { SkippedChecks } from '../unchecked.ts'
 import { createSelector, type Selector, type SelectorOptions } from './choose-letters.ts'
 import type { DiscardCheck } from './discarded-under-new-name.ts'
 import type { CallCheck } from './uncertain-calls.ts'
+import type { UnstoppedHandlers } from './unstopped-handlers.ts'
 
 /*
  * The state of one `redrive` or `discard`. To resolve a dead letter means to redrive or discard it. Each stored dead
@@ -29,6 +30,7 @@ export type ActionRun = SelectorOptions & {
   readonly unchecked: SkippedChecks
   readonly warnings: Set<string>
   readonly otherHandlers: OtherHandlerWarnings
+  readonly unstopped: UnstoppedHandlers
   /**
    * Checks whether a redriven event would be blocked in its FIFO queue by a waiting event of the same group. Returns
    * that waiting event.
@@ -61,6 +63,8 @@ export type LetterRun = ActionRun & {
   readonly pending: PendingLetters
   /** The dead letters that this run has redriven or discarded, by tag. */
   readonly resolved: Map<string, DeadLetter>
+  /** The SQS message ids of the messages that this run has sent. */
+  readonly sentIds: Set<string>
 }
 
 export type OnResult = (target: LetterTarget, result: LetterResult) => void
@@ -96,7 +100,8 @@ export function startRun(given: ActionRun, stored: StoredLetters): LetterRun {
   for (const { item } of spared) given.report([item], SPARED)
   for (const { item } of other) given.report([item], LEFT)
 
-  return { ...given, stored, judge, chosen, pending: createPendingLetters(chosen), resolved: new Map() }
+  const pending = createPendingLetters(chosen)
+  return { ...given, stored, judge, chosen, pending, resolved: new Map(), sentIds: new Set() }
 }
 
 /**

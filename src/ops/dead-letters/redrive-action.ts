@@ -55,7 +55,7 @@ export function createRedriveAction(run: LetterRun, act: HistoryEntry): Action {
   const items = stored.letters.map(({ item }) => item)
   const redrive: Redrive = {
     run,
-    send: createRedrive(system, act, as, warnings),
+    send: createRedrive(system, act, as, warnings, run.sentIds),
     checkOrder: createOrderCheck(system, items, as),
     stuckGroups: new Set(),
   }
@@ -137,9 +137,12 @@ function predict({ stuckGroups }: Redrive, letter: DeadLetter, whyNotResumable: 
 
 /**
  * A redriven dead letter comes back with a higher round. An event that was redriven while waiting or retrying comes
- * back in a different state.
+ * back in a different state. Two cases change neither, but show the id of the message that was sent: SQS has moved
+ * that message back, or the consumer could not parse it, and has stored it under that id.
  */
-function diedAgain({ resolved }: LetterRun, { letter }: DlqCopy): boolean {
+function diedAgain({ resolved, sentIds }: LetterRun, { letter, message }: DlqCopy): boolean {
+  if (sentIds.has(message.MessageId ?? '') || sentIds.has(letter.id)) return true
+
   const sent = resolved.get(letter.tag)
   return sent !== undefined && (sent.round < letter.round || sent.item.state !== letter.item.state)
 }

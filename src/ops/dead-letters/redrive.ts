@@ -39,6 +39,7 @@ import { identifyDeadRow } from './identify-dead-row.ts'
 import type { ActionRun, LetterResult } from './letter-run.ts'
 import { createParkedCounter } from './parked-followers.ts'
 import { createCallCheck } from './uncertain-calls.ts'
+import { trackUnstoppedHandlers } from './unstopped-handlers.ts'
 
 export type RedriveOptions = ProgressOptions & {
   /** Selects the dead letters. */
@@ -210,7 +211,8 @@ export async function redrive(system: OutboxSystem, given: RedriveOptions & Rena
  * without being sent, and expire like relayed rows.
  *
  * Events that are waiting behind a dead letter, or were already redriven, are skipped by default. To discard them, list
- * them in `select.ids`, or set `parked` or `retrying`.
+ * them in `select.ids`, or set `parked` or `retrying`. Discarding a redriven dead letter of `<consumer>/-` does not
+ * stop that consumer's handlers. `warnings` then says how to stop them.
  *
  * You can interrupt the call at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
  * unchanged.
@@ -302,6 +304,7 @@ export async function actOnSelection(
     unchecked,
     warnings,
     otherHandlers: createOtherHandlerWarnings(),
+    unstopped: trackUnstoppedHandlers(),
   }
 
   let rest: RunTotals = { hidden: 0, leftover: 0 }
@@ -333,6 +336,7 @@ export async function actOnSelection(
       woken: resumption.woken() || undefined,
       warnings: undefinedIfEmpty([
         ...(pass.discarded?.warnings(maxGroups) ?? []),
+        ...pass.unstopped.warnings(maxGroups),
         ...(calls?.warnings() ?? []),
         ...warnings,
         ...pass.otherHandlers.read(maxGroups),

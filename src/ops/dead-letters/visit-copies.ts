@@ -44,7 +44,7 @@ export function startVisit(run: LetterRun, action: Action): Visit {
     run,
     action,
     known: new Set(run.stored.letters.map(({ tag }) => tag)),
-    taken: createRedriveTracker(run.as),
+    taken: createRedriveTracker(run.sentIds, run.as),
     storesCopies: !run.dryRun && !run.stored.isExact && run.unchecked.size === 0,
     cleared: 0,
     undeleted: 0,
@@ -55,8 +55,9 @@ export function startVisit(run: LetterRun, action: Action): Visit {
 export async function visitCopies(visit: Visit, copies: readonly DlqCopy[], remove: RemoveCopies): Promise<void> {
   const { run, action } = visit
 
+  visit.taken.noteReceived(copies.map(({ message }) => message))
   // Find these before any copy is added to `taken`. No copy can be the return of another one in the same batch.
-  const returned = copies.filter((copy) => visit.taken.has(copy.message) || action.diedAgain(copy))
+  const returned = copies.filter((copy) => visit.taken.hasReturned(copy.message) || action.diedAgain(copy))
   const targets: LetterTarget[] = []
   for (const copy of copies) targets.push(...takeTargets(visit, copy, returned.includes(copy)))
   const unreported = await resolveTargets(run, action, targets)

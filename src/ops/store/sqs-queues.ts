@@ -39,6 +39,7 @@ export async function receiveFromDlq({ client, deadLetterQueueUrl }: DeadLetterQ
         'MessageDeduplicationId',
         'SentTimestamp',
         'ApproximateFirstReceiveTimestamp',
+        'DeadLetterQueueSourceArn',
       ],
       MessageAttributeNames: ['All'],
     }),
@@ -52,10 +53,14 @@ export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQu
   return unread === undefined ? visible + inFlight : undefined
 }
 
-/** Sends the messages to the main queue in one batch request, and returns those that SQS accepted. */
+/**
+ * Sends the messages to the main queue in one batch request, and returns those that SQS accepted. Adds their new
+ * message ids to `sentIds`.
+ */
 export async function sendToQueue(
   { client, queueUrl }: DeadLetterQueue,
   messages: readonly Message[],
+  sentIds?: Set<string>,
 ): Promise<readonly Message[]> {
   if (messages.length === 0) return []
 
@@ -70,6 +75,7 @@ export async function sendToQueue(
   }))
 
   const { Successful = [] } = await client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
+  for (const { MessageId } of Successful) if (MessageId !== undefined) sentIds?.add(MessageId)
   return listed(messages, Successful)
 }
 

@@ -2,7 +2,7 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { omitUndefined } from '../../base/members.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
-import { hasLetter, isDead, isDone } from '../../ledger/format/state.ts'
+import { hasLetter, isDead, isDone, stateOf } from '../../ledger/format/state.ts'
 import { addLetter } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { readByIdAndSource } from '../store/read-event.ts'
@@ -11,7 +11,7 @@ import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../syst
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, namesOf } from './dead-item.ts'
-import { attributesOf, type CopyFacts, groupOf, readDeadLetter } from './read-copy.ts'
+import { attributesOf, type CopyFacts, groupOf, readDeadLetter, wasMovedBySqs } from './read-copy.ts'
 import { type DeadLetter, storedLetter } from './stored-letters.ts'
 
 /** A message in a dead-letter queue, and what the ledger says about it. */
@@ -47,7 +47,7 @@ export async function classifyCopy(
   const ledgerEntries = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
   // `attempts` is set only if a consumer sent the message to the DLQ, and not if SQS moved it there.
   const own = attempts === undefined ? undefined : ledgerEntries[0]
-  const isResolved = forgotten || (own?.row !== undefined && isOutdated(round, own.row))
+  const isResolved = forgotten || (own?.row !== undefined && isOutdated(message, round, own.row))
   const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
 
   if (own !== undefined && own.parts > 0 && !isResolved) {
@@ -90,7 +90,10 @@ export async function classifyCopy(
  * `row.round`. A DLQ message carries the value for the next redrive, so it is current if its `round` is `row.round +
  * 1`.
  */
-function isOutdated(round: number, row: LedgerRow): boolean {
+function isOutdated(message: Message, round: number, row: LedgerRow): boolean {
+  // A redrive closes the row of an event whose id comes from SQS, and deletes its stored message. If SQS moves the
+  // redriven message back, that message is all that is left of the event.
+  if (wasMovedBySqs(message) && stateOf(row) === 'moved' && row.movedTo === undefined) return false
   if (isDone(row)) return true
   // An outdated round is not enough. SQS itself may have moved a redriven message to the DLQ during its retries. The
   // ledger then has no copy of that message, so it must not be treated as stale.

@@ -23,7 +23,7 @@ export type CopyFacts = {
   readonly reason?: string
   /** The event's type. Absent if the message is not an event. */
   readonly type?: string
-  /** When the message entered the DLQ, in epoch milliseconds. */
+  /** When the message was sent, in epoch milliseconds: to the DLQ, or to its first queue if SQS has moved it. */
   readonly since?: number
 }
 
@@ -47,6 +47,11 @@ export function readDeadLetter({ Body = '', MessageId = '', Attributes, MessageA
       since: Number.isFinite(since) ? since : undefined,
     }),
   }
+}
+
+/** Whether SQS has moved the message to the DLQ after `maxReceiveCount`. It then keeps its id and its timestamps. */
+export function wasMovedBySqs({ Attributes }: Message): boolean {
+  return Attributes?.DeadLetterQueueSourceArn !== undefined
 }
 
 export function groupOf({ Attributes }: Message): string | undefined {

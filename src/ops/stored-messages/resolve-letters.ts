@@ -59,15 +59,17 @@ type Plan = { readonly letter: DeadLetter; readonly prepared: Prepared }
 
 /**
  * Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. It adds to
- * `warnings` if a message loses an attribute.
+ * `warnings` if a message loses an attribute, and to `sentIds` the id of each new message.
  */
 export function createRedrive(
   system: CheckedSystem,
   act: HistoryEntry,
   as: string | undefined,
   warnings?: Set<string>,
+  sentIds?: Set<string>,
 ): ResolveLetters {
-  const redrive: Redrive = { system, act, as, warnings, sendInOrder: createOrderedSend(), stuckGroups: new Set() }
+  const sendInOrder = createOrderedSend(sentIds)
+  const redrive: Redrive = { system, act, as, warnings, sendInOrder, stuckGroups: new Set() }
   return (targets) => redriveBatch(redrive, targets)
 }
 

@@ -100,9 +100,9 @@ type OrderedSend = (
 
 /**
  * Creates a sender that preserves group order. Once SQS rejects a message, the rest of its group is skipped, even in
- * later calls.
+ * later calls. It adds the ids of the new messages to `sentIds`.
  */
-export function createOrderedSend(): OrderedSend {
+export function createOrderedSend(sentIds?: Set<string>): OrderedSend {
   const stuck = new Set<string>()
   return async (queue, messages, mayHave = []) => {
     const groupIn = (message: Message): string =>
@@ -111,7 +111,7 @@ export function createOrderedSend(): OrderedSend {
     const accepted: Message[] = []
     for (const request of planRedrive(messages)) {
       const free = request.filter((message) => !stuck.has(groupIn(message)))
-      const taken = await sendToQueue(queue, free).catch((error: unknown) => {
+      const taken = await sendToQueue(queue, free, sentIds).catch((error: unknown) => {
         const { kind, sentBefore } = classifyError(error, 0)
         if (kind === 'unanswered' || sentBefore) mayHave.push(...free)
         throw error

@@ -1,0 +1,168 @@
+import { describe, expect, it } from 'vitest'
+import { redriveMessages } from '../../../../src/deprecated/ops.ts'
+import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { asks, followedBy, precededBy } from '../../../support/faults/wire.ts'
+import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+
+const ALL = { select: { all: true } } as const
+const BODIES = { 'one body': () => 'ping', 'different bodies': (n: number) => `ping ${n}` }
+const CLOCKS = { right: 0, 'an hour ahead': HOUR, 'an hour behind': -HOUR }
+
+/** A consumer of foreign messages, whose ids come from SQS. */
+const open = (fifo = false) =>
+  openWiredShop({
+    fifo,
+    decode: (data, { messageId }) => ({ id: messageId, source: 'csv', type: 'order.placed', data }),
+  })
+
+function send(shop: WiredShop, count: number, bodyOf: (n: number) => string): void {
+  for (let n = 0; n < count; n += 1) shop.send(bodyOf(n))
+}
+
+/** Receives the queue's messages without a consumer, until SQS has moved them all to the DLQ. */
+function letSqsMove({ queue, deadLetters }: WiredShop): void {
+  queue.setAttributes({ RedrivePolicy: JSON.stringify({ deadLetterTargetArn: deadLetters.arn, maxReceiveCount: 1 }) })
+  while (queue.depth().visible > 0) queue.receive(10, 0)
+  queue.setAttributes({ RedrivePolicy: '' })
+}
+
+/** Each receive from the DLQ takes 300 ms, during which `failAgain` runs. It stops doing so, to end a loop. */
+function whileReading(shop: WiredShop, failAgain: () => unknown): void {
+  let receives = 0
+  const meanwhile = async () => {
+    shop.skip(150)
+    if (receives++ < 30) await failAgain()
+    shop.skip(150)
+  }
+  shop.operator.always(asks('ReceiveMessage'), precededBy(meanwhile))
+}
+
+const sentBy = ({ operator }: WiredShop): number =>
+  operator.requests.filter(asks('SendMessageBatch')).flatMap(({ input }) => Object(input).Entries).length
+
+const withClockOffset = ({ system, clock }: WiredShop, ms: number) => ({
+  ...system,
+  clock: { ...clock, now: () => clock.now() + ms },
+})
+
+const queuesOf = ({ system, queue, deadLetters }: WiredShop) => ({
+  client: system.sqs,
+  queueUrl: queue.url,
+  deadLetterQueueUrl: deadLetters.url,
+})
+
+describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
+  describe.each(Object.entries(CLOCKS))("are redriven once, if the operator's clock is %s", (_, offset) => {
+    it('and 40 dead letters fail again', async () => {
+      const shop = open()
+      send(shop, 40, bodyOf)
+      await shop.run(MINUTE)
+      whileReading(shop, shop.run)
+
+      const summary = await redrive(withClockOffset(shop, offset), { ...ANN, ...ALL })
+      expect(sentBy(shop)).toBe(40)
+      expect(summary).toMatchObject({ done: 40, left: 40 })
+      expect(shop.runs).toHaveLength(80)
+      expect(await shop.listed()).toHaveLength(40)
+    })
+
+    it.each([
+      ['SQS moves them back', letSqsMove],
+      ['their handler fails', (shop: WiredShop) => shop.run()],
+    ])('and SQS has moved 25 of them, and %s', async (_, failAgain) => {
+      for (const fifo of [false, true]) {
+        const shop = open(fifo)
+        send(shop, 25, bodyOf)
+        letSqsMove(shop)
+        shop.skip(MINUTE)
+        whileReading(shop, () => failAgain(shop))
+
+        expect(await redrive(withClockOffset(shop, offset), { ...ANN, ...ALL })).toMatchObject({ done: 25, left: 25 })
+        expect(sentBy(shop)).toBe(25)
+        expect(shop.deadLetters.depth().visible).toBe(25)
+      }
+    })
+  })
+
+  describe.each([false, true])('are all taken after SQS has moved them (FIFO: %s)', (fifo) => {
+    async function move25(): Promise<WiredShop> {
+      const shop = open(fifo)
+      send(shop, 5, bodyOf)
+      letSqsMove(shop)
+      await listDeadLetters(shop.direct)
+      shop.skip(MINUTE)
+      send(shop, 20, (n) => bodyOf(n + 5))
+      letSqsMove(shop)
+      shop.skip(MINUTE)
+      return shop
+    }
+
+    it('by a redrive', async () => {
+      const shop = await move25()
+      expect(await redrive(shop.system, { ...ANN, ...ALL, dryRun: true })).toMatchObject({ planned: 25, left: 0 })
+      expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 25, left: 0 })
+      shop.fix()
+      await shop.run()
+      expect(shop.done).toHaveLength(25)
+    })
+
+    it('by a discard', async () => {
+      const shop = await move25()
+      expect(await discard(shop.system, { ...WHY, ...ALL })).toMatchObject({ done: 25, left: 0 })
+      expect(shop.search('ping')).toEqual([])
+    })
+
+    it('by the deprecated `redriveMessages`, once each', async () => {
+      const shop = await move25()
+      whileReading(shop, () => letSqsMove(shop))
+      expect(await redriveMessages(queuesOf(shop), () => true)).toEqual({ redriven: 25, failed: 0, left: 25 })
+    })
+  })
+})
+
+it('takes all equal messages that another program has put into the DLQ, although five were listed earlier', async () => {
+  const shop = open()
+  const put = (count: number) => {
+    for (let n = 0; n < count; n += 1) shop.deadLetters.accept({ MessageBody: 'ping' })
+    shop.skip(MINUTE)
+  }
+  put(5)
+  await listDeadLetters(shop.direct)
+  shop.skip(MINUTE)
+  put(20)
+  expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 25, left: 0 })
+})
+
+it('does not send a message again that comes back because `decode` now throws', async () => {
+  const shop = open()
+  shop.send('ping')
+  await shop.run(MINUTE)
+  shop.deploy({ decode: (body) => JSON.parse(body) })
+  whileReading(shop, shop.run)
+  expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 1, left: 1 })
+  expect(sentBy(shop)).toBe(1)
+})
+
+describe.each([false, true])('a dead letter that SQS moves back during its redrive (FIFO: %s)', (fifo) => {
+  it.each([
+    ['an event', (shop: WiredShop) => shop.write({ key: '1' })],
+    ['a message whose id comes from SQS', (shop: WiredShop) => shop.send('ping')],
+  ])('stays in the DLQ for the next redrive, if it is %s', async (_, write) => {
+    const shop = open(fifo)
+    await write(shop)
+    await shop.run(MINUTE)
+    shop.operator.once(
+      asks('SendMessageBatch'),
+      followedBy(() => letSqsMove(shop)),
+    )
+    expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 1, left: 1 })
+    expect(sentBy(shop)).toBe(1)
+    expect(shop.deadLetters.depth().visible).toBe(1)
+
+    shop.fix()
+    expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 1 })
+    await shop.run(HOUR)
+    expect(shop.done).toHaveLength(1)
+    expect(await shop.listed()).toEqual([])
+  })
+})
