@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../base/members.ts'
+import { isFifo } from '../../base/queue-urls.ts'
 import type { RowNames } from '../../table/row.ts'
 import { type FoundEvent, hasNames } from '../find/find-event.ts'
 import type { Search } from '../find/search.ts'
@@ -12,6 +13,7 @@ import {
 } from '../store/sqs-queues.ts'
 import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { eachCopy, type RemoveCopies } from '../stored-messages/each-copy.ts'
+import { wasMovedBySqs } from '../stored-messages/read-copy.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import { findSuspectQueues } from './delayed-copies.ts'
@@ -116,9 +118,9 @@ async function eraseBatch(pass: DlqPass, copies: readonly DlqCopy[], remove: Rem
 
   const deleted = await remove(copies.filter(isToDelete))
   for (const copy of copies.filter(isErased)) {
-    const { id, queueUrl = '', since } = copy.letter.item
+    const { id, queueUrl = '' } = copy.letter.item
     if (deleted.includes(copy)) result.messages += 1
-    else await addRemnant(pass, { queueUrl, id, since, text: NOT_DELETED })
+    else await addRemnant(pass, { queueUrl, id, since: retentionStart(pass, copy), text: NOT_DELETED })
   }
 
   if (reused === undefined) return
@@ -126,8 +128,16 @@ async function eraseBatch(pass: DlqPass, copies: readonly DlqCopy[], remove: Rem
   for (const copy of copies.filter((one) => !isToDelete(one))) {
     const { id, item } = copy.letter
     if (hasNames({ id, event: item }, reused))
-      await addRemnant(pass, { queueUrl: item.queueUrl ?? '', id, since: item.since, text })
+      await addRemnant(pass, { queueUrl: item.queueUrl ?? '', id, since: retentionStart(pass, copy), text })
   }
+}
+
+/**
+ * Returns the latest time at which the DLQ's retention can have begun for a copy. A FIFO DLQ restarts it when SQS moves
+ * a message there, and the message does not show when that was.
+ */
+function retentionStart({ system }: DlqPass, { message, letter: { item } }: DlqCopy): number {
+  return wasMovedBySqs(message) && isFifo(item.queueUrl ?? '') ? system.clock.now() : item.since
 }
 
 /** Reports case 4. */

@@ -82,7 +82,12 @@ export async function erase(
   const summary = await eraseRow(system, event.row?.summary, act, undelivered, retention)
 
   return {
-    event: { ...event, row: summary && { summary, body: undefined }, ledgerEntries: await read() },
+    event: {
+      ...event,
+      ...(undelivered && { isEnded: true }),
+      row: summary && { summary, body: undefined },
+      ledgerEntries: await read(),
+    },
     entries,
     letters,
   }

@@ -1,7 +1,8 @@
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { messageDue } from '../../ledger/format/state.ts'
+import { messageDue, stateOf } from '../../ledger/format/state.ts'
 import { REFRESH_MS, readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, type RowState } from '../../table/row.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { pluralize } from '../format.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
@@ -139,8 +140,8 @@ async function remnantsInQueue(
 
 /** Applies rules 2 to 7. Here and below, `rows` are the event's ledger rows for this consumer's handlers. */
 async function decide(queue: Queue, event: FoundEvent): Promise<Verdict> {
-  const { consumer, now, retentionMs } = queue
-  const rows = event.ledgerEntries.flatMap((one) => (findOwner(queue, one) === consumer ? (one.row ?? []) : []))
+  const { now, retentionMs } = queue
+  const rows = ownRows(queue, event)
 
   // Rule 2.
   const awaiting = rows.find((row) => awaitsRedelivery(queue, row))
@@ -164,6 +165,10 @@ async function decide(queue: Queue, event: FoundEvent): Promise<Verdict> {
 
   // Rules 6 and 7.
   return { status: queue.seemsEmpty ? 'uncounted' : 'unhandled', until }
+}
+
+function ownRows(queue: Queue, { ledgerEntries }: FoundEvent): readonly LedgerRow[] {
+  return ledgerEntries.flatMap((one) => (findOwner(queue, one) === queue.consumer ? (one.row ?? []) : []))
 }
 
 /** Whether the row was closed while its message was in the queue, and the consumer may not have received it since. */
@@ -224,6 +229,9 @@ async function wasDroppedByConsumer(queue: Queue, event: FoundEvent): Promise<bo
 }
 
 function reasonText(queue: Queue, event: FoundEvent, { status }: MayRemain): string {
+  if (canStillRun(queue, event))
+    return `its message may still be in the queue, where the handlers of ${queue.consumer.name} can run it. To prevent that, run \`forget\` again with --undelivered`
+
   switch (status) {
     case 'awaits-redelivery':
       return 'its message is deleted, without a run, when the consumer next receives it'
@@ -236,6 +244,16 @@ function reasonText(queue: Queue, event: FoundEvent, { status }: MayRemain): str
     case 'unhandled':
       return unhandledText(queue, event)
   }
+}
+
+/**
+ * Whether the row `<consumer>/-` was closed while its message was in the queue. Handlers do not read that row, so only
+ * the tombstone of `--undelivered` stops them.
+ */
+function canStillRun(queue: Queue, event: FoundEvent): boolean {
+  if (event.isEnded) return false
+  const rows = ownRows(queue, event).filter((row) => isConsumerWide(row.name) && stateOf(row) !== 'moved')
+  return rows.some((row) => messageDue(row) !== undefined)
 }
 
 /**

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type ConsoleOptions, createConsoleApp } from '../../../../src/console/app.ts'
 import { on } from '../../../../src/consumer/index.ts'
-import { discard, redrive } from '../../../../src/ops/index.ts'
+import { discard, forget, redrive } from '../../../../src/ops/index.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { asks, followedBy } from '../../../support/faults/wire.ts'
 import { startDynamo } from '../../../support/services/dynamo.ts'
@@ -86,11 +86,43 @@ describe('discarding a dead letter of `<consumer>/-`', () => {
   })
 })
 
+describe.each(['discarded', 'not discarded'])('`forget` of a redriven dead letter of `<consumer>/-`, %s,', (state) => {
+  async function queueAgain() {
+    const { shop, id, select, sendAgain } = await deployHandlerLate()
+    await sendAgain()
+    if (state === 'discarded') await discard(shop.system, { ...WHY, select })
+    shop.fix()
+    const advice = async (undelivered = false) =>
+      (await forget(shop.system, { id }, { ...ANN, undelivered })).remains?.map(({ text }) => text)
+    return { shop, advice }
+  }
+
+  it('advises --undelivered, because the handler still runs', async () => {
+    const { shop, advice } = await queueAgain()
+    expect(await advice()).toEqual([expect.stringMatching(/handlers of c can run it\..* --undelivered$/)])
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await advice()).toBeUndefined()
+  })
+
+  it('promises no run once that advice is followed', async () => {
+    const { shop, advice } = await queueAgain()
+    await advice()
+    expect(await advice(true)).toEqual([expect.stringContaining('without a run')])
+    expect(await advice()).toEqual([expect.stringContaining('without a run')])
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual([])
+    expect(shop.search('secret-1')).toEqual([])
+  })
+})
+
 it("discarding a handler's own redriven dead letter stops it, and does not warn", async () => {
   const shop = openWiredShop()
   const select = { ids: await shop.order([1]) }
   await redrive(shop.system, { ...ANN, select })
   expect(await discard(shop.system, { ...WHY, select })).not.toHaveProperty('warnings')
+  const { remains } = await forget(shop.system, { id: select.ids[0] }, ANN)
+  expect(remains).toMatchObject([{ text: expect.stringContaining('without a run') }])
   shop.fix()
   await shop.run(HOUR)
   expect(shop.done).toEqual([])
