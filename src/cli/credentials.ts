@@ -5,9 +5,13 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node'
 import { systemClock } from '../base/clock.ts'
 import { findDescendants } from '../base/descendants.ts'
 import { errorName, thrownMessage } from '../base/errors.ts'
+import { omitUndefined } from '../base/members.ts'
 import { type Io, usageError } from './io.ts'
+import { createProfileLogger, explainProfile, ProfileError, type ProfileTrace } from './profile-failure.ts'
 
 export type Credentials = ReturnType<typeof fromIni>
+type ProviderOptions = NonNullable<Parameters<typeof fromIni>[0]>
+type RoleAssumer = NonNullable<ProviderOptions['roleAssumer']>
 
 /** The SDK renews credentials this long before they expire, in ms. */
 const RENEW_MS = 300_000
@@ -17,34 +21,37 @@ const RENEW_MS = 300_000
  * `clientConfig` configures the STS and SSO clients.
  */
 export function createCredentials(io: Io, profile: string | undefined, clientConfig: object): Credentials {
-  const mfaCodeProvider = (serial: string): Promise<string> => askForCode(io, serial)
+  let trace: ProfileTrace = {}
+  const logger = createProfileLogger(
+    () => trace,
+    (line) => io.err(`${line}\n`),
+  )
+  const options = withMfaPrompt(io, { ...omitUndefined({ profile }), clientConfig, logger })
   // If the user names a profile, read only that profile (`fromIni`). With a misspelled name, the default provider chain
   // would silently fall back to the machine's IAM role.
-  const provide =
-    profile === undefined
-      ? defaultProvider({ mfaCodeProvider, clientConfig })
-      : fromIni({ profile, mfaCodeProvider, clientConfig })
+  const provide = profile === undefined ? defaultProvider(options) : fromIni(options)
 
   let current: ReturnType<Credentials> | undefined
   let renewAt = Number.POSITIVE_INFINITY
   const load: Credentials = async (caller) => {
     renewAt = Number.POSITIVE_INFINITY
+    trace = {}
+    const children: ChildProcess[] = []
+
     try {
-      const credentials = await withoutOrphans(() => provide(caller as never))
+      const credentials = await withoutOrphans(children, () => provide(caller as never))
       renewAt = (credentials.expiration?.getTime() ?? renewAt) - RENEW_MS
       return credentials
     } catch (error) {
-      const message = thrownMessage(error)
       // If AWS rejects the MFA code, leave the rejected promise cached in `current`. Otherwise every later request
       // would prompt for a code again.
-      if (/MultiFactorAuthentication/.test(message))
+      if (/MultiFactorAuthentication/.test(thrownMessage(error)))
         throw usageError('AWS has refused the MFA code. Wait for the next one, then repeat the command.')
       if (errorName(error) !== 'UsageError' || 'code' in Object(error)) current = undefined
-      if (profile !== undefined && message.startsWith('Could not resolve credentials using profile'))
-        throw usageError(
-          `There is no profile ${profile} with credentials. \`aws configure list-profiles\` lists yours.`,
-        )
-      throw error
+      if (errorName(error) !== 'CredentialsProviderError') throw error
+
+      const cause = explainProfile(profile ?? (process.env['AWS_PROFILE'] || undefined), trace, children[0])
+      throw cause === undefined ? error : new ProfileError(cause)
     }
   }
 
@@ -56,10 +63,9 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
 
 /**
  * Stops a `credential_process` that still runs when the CLI exits. The SDK does not return the process that it starts,
- * but Node announces each new one on a diagnostics channel.
+ * but Node announces each new one on a diagnostics channel. They are added to `children`.
  */
-async function withoutOrphans<Value>(load: () => Promise<Value>): Promise<Value> {
-  const children: ChildProcess[] = []
+async function withoutOrphans<Value>(children: ChildProcess[], load: () => Promise<Value>): Promise<Value> {
   const add = (message: unknown): void => void children.push((message as { readonly process: ChildProcess }).process)
   const stop = (): void => {
     // Each child is a shell, which may have started the command as a process of its own.
@@ -77,6 +83,28 @@ async function withoutOrphans<Value>(load: () => Promise<Value>): Promise<Value>
     unsubscribe('child_process', add)
     process.off('exit', stop)
   }
+}
+
+/**
+ * Prompts for the MFA code only once the source profile has given its credentials.
+ *
+ * The SDK starts to load that profile, calls `mfaCodeProvider`, and only then awaits the profile. A failure during a
+ * prompt there would be an unhandled rejection, for which Node prints the output of a `credential_process` and exits.
+ * So `mfaCodeProvider` returns at once, and the prompt comes just before `AssumeRole`. The SDK stores its function for
+ * that call in `roleAssumer`, where the setter wraps it. A middleware could not prompt, because the request's timeout
+ * would already be running.
+ */
+function withMfaPrompt(io: Io, options: ProviderOptions): ProviderOptions {
+  let assumeWithCode: RoleAssumer | undefined
+  const set = (assume: RoleAssumer): void => {
+    assumeWithCode = async (source, request) => {
+      const { SerialNumber: serial } = request
+      return assume(source, serial === undefined ? request : { ...request, TokenCode: await askForCode(io, serial) })
+    }
+  }
+
+  const mfaCodeProvider = async (): Promise<string> => ''
+  return Object.defineProperty({ ...options, mfaCodeProvider }, 'roleAssumer', { get: () => assumeWithCode, set })
 }
 
 async function askForCode({ ask }: Io, serial: string): Promise<string> {

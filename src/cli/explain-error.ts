@@ -3,6 +3,7 @@ import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-opera
 import { isKeyReason, UNUSABLE_KEY } from '../aws/unusable-key.ts'
 import { errorName, isOutboxError, OutboxError } from '../base/errors.ts'
 import { classifyError, TOO_LARGE } from '../outbox/failures/classify-error.ts'
+import { ProfileError } from './profile-failure.ts'
 
 /**
  * Describes an error in one line: what is wrong, and what to do. The message of an AWS error can contain credentials,
@@ -11,7 +12,7 @@ import { classifyError, TOO_LARGE } from '../outbox/failures/classify-error.ts'
 export function explainError(error: unknown): string {
   const name = errorName(error)
   const text = error instanceof Error ? error.message : ''
-  if (isOutboxError(error) || name === 'UsageError') return text
+  if (isOutboxError(error) || name === 'UsageError' || error instanceof ProfileError) return text
 
   if (isClockSkew(error))
     return 'AWS rejected the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
