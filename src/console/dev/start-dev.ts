@@ -1,6 +1,7 @@
 import { parse, resolve } from 'node:path'
 import { systemClock } from '../../base/clock.ts'
 import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
+import { pluralize, shellQuote } from '../../ops/format.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
@@ -45,6 +46,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
 type RunningDev = Pick<RunningConsole, 'url' | 'stop'> & { readonly dynamoEndpoint: string }
 
 const LOAD_MS = 10_000
+/** A build or a checkout can change hundreds of files at once. */
+const NAMED_FILES = 3
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const RELAY_SETTINGS = { logger: QUIET, [EVERY_REGION]: true }
 
@@ -89,9 +92,9 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
       await Promise.all(consumers.map((consumer) => consumer.load()))
       gaps.setConsumers(consumers.flatMap(({ outline }) => outline() ?? []))
     }
-    const watcher = watchSources(process.cwd(), aws.clock, say, () => {
+    const watcher = watchSources(process.cwd(), aws.clock, say, (changed) => {
       void load()
-      print('dev: the code has changed. New attempts run the new code.\n')
+      say(`dev: the code has changed in ${filesText(changed)}. New attempts run the new code.`)
     })
     ending.push(watcher.stop)
 
@@ -160,6 +163,11 @@ async function waitAtMost(loaded: Promise<unknown>, clock: LocalAws['clock'], si
     clock.sleep(LOAD_MS, AbortSignal.any([ended.signal, signal ?? ended.signal])).catch(() => {}),
   ])
   ended.abort()
+}
+
+function filesText(files: readonly string[]): string {
+  const named = files.slice(0, NAMED_FILES).map(shellQuote).join(', ')
+  return files.length > NAMED_FILES ? `${named} and ${pluralize(files.length - NAMED_FILES, 'more file')}` : named
 }
 
 /** Derives a queue name from the file name, or from the folder name if the file names are not unique. */

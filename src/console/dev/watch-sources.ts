@@ -23,15 +23,27 @@ export type Watcher = {
 }
 
 /**
- * Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. Skips what it cannot
- * watch, with one warning for each kind of error.
+ * Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. It gets the changed
+ * files, relative to `folder`. Skips what it cannot watch, with one warning for each kind of error.
  */
-export function watchSources(folder: string, clock: Clock, warn: (line: string) => void, reload: () => void): Watcher {
+export function watchSources(
+  folder: string,
+  clock: Clock,
+  warn: (line: string) => void,
+  reload: (files: readonly string[]) => void,
+): Watcher {
   let waiting = new AbortController()
-  const changed = (): void => {
+  const files = new Set<string>()
+  const flush = (): void => {
+    const all = [...files]
+    files.clear()
+    reload(all)
+  }
+  const changed = (file: string): void => {
+    files.add(relative(folder, file))
     waiting.abort()
     waiting = new AbortController()
-    void clock.sleep(QUIET_MS, waiting.signal).then(reload, () => {})
+    void clock.sleep(QUIET_MS, waiting.signal).then(flush, () => {})
   }
 
   const isIgnored = (path: string, isFile: boolean): boolean => {
@@ -40,8 +52,8 @@ export function watchSources(folder: string, clock: Clock, warn: (line: string) 
   }
   const ignored = (path: string, stats?: { readonly isFile: () => boolean }): boolean =>
     isIgnored(path, stats?.isFile() === true)
-  const watcher = watch(folder, { ignored, ignoreInitial: true }).on('all', (change) => {
-    if (!change.endsWith('Dir')) changed()
+  const watcher = watch(folder, { ignored, ignoreInitial: true }).on('all', (change, file) => {
+    if (!change.endsWith('Dir')) changed(file)
   })
 
   const warned = new Set<string | undefined>()
@@ -51,19 +63,20 @@ export function watchSources(folder: string, clock: Clock, warn: (line: string) 
     warned.add(code)
   })
 
-  const polled = new Set<string>()
+  const polled = new Map<string, () => void>()
   let isStopped = false
   return {
     add: (file) => {
       if (isStopped || polled.has(file) || !isIgnored(file, true)) return
 
-      polled.add(file)
+      const listener = (): void => changed(file)
+      polled.set(file, listener)
       // Poll the file, because builds often delete their output folder first, which would end a native file watcher.
-      watchFile(file, { interval: POLL_MS }, changed)
+      watchFile(file, { interval: POLL_MS }, listener)
     },
     stop: () => {
       isStopped = true
-      for (const file of polled) unwatchFile(file, changed)
+      for (const [file, listener] of polled) unwatchFile(file, listener)
       // Cancel any pending reload, which would start a process that is never stopped.
       waiting.abort()
       return watcher.close()

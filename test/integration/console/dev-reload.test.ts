@@ -1,0 +1,74 @@
+import { mkdirSync, mkdtempSync, realpathSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, inject, it, onTestFinished, vi } from 'vitest'
+import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+
+const CONSUMER = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
+
+/** Starts `dev` in the folder `app`, on a consumer that runs `code` when it loads. */
+async function startWith(code: string) {
+  const root = realpathSync(mkdtempSync(join(inject('testFiles'), 'reload-')))
+  const app = join(root, 'app')
+  mkdirSync(app)
+  const write = (path: string, text = '') => writeFileSync(join(app, path), text)
+  write('../rules.mjs')
+  write(
+    'handler.mjs',
+    `import { writeFileSync } from 'node:fs'
+    import { createConsumer, on } from ${CONSUMER}
+    import '../rules.mjs'
+    ${code}
+    console.log('loaded')
+    export const handler = createConsumer({ name: 'desk', handlers: [on('t', 'h', () => {})] })`,
+  )
+
+  const cwd = vi.spyOn(process, 'cwd').mockReturnValue(app)
+  onTestFinished(() => cwd.mockRestore())
+  let printed = ''
+  const print = (text: string) => {
+    printed += text
+  }
+  const files = [join(app, 'handler.mjs')]
+  const dev = await startDev({
+    files,
+    tables: {},
+    port: 0,
+    command: [],
+    print,
+    page: new URL('file:///'),
+    explain: String,
+  })
+  onTestFinished(dev.stop)
+  await waitFor(() => printed.includes('loaded'), { describe: () => printed })
+
+  const reloads = () => printed.match(/^dev: the code has changed.*/gm) ?? []
+  const reload = (n: number) => waitFor(() => reloads()[n], { describe: () => printed })
+  return { write, reloads, reload }
+}
+
+const lineFor = (files: string) => `dev: the code has changed in ${files}. New attempts run the new code.`
+
+it('each reload names the file that a module rewrites when it loads', async () => {
+  const dev = await startWith(`writeFileSync(new URL('generated.ts', import.meta.url), '// ' + process.pid)`)
+  expect([await dev.reload(0), await dev.reload(1)]).toEqual([lineFor('generated.ts'), lineFor('generated.ts')])
+})
+
+it('a reload names only the files that have changed since the last one, also outside the folder', async () => {
+  const dev = await startWith('')
+  expect(dev.reloads()).toEqual([])
+
+  dev.write('a\u001b[2J.ts')
+  expect(await dev.reload(0)).toBe(lineFor(String.raw`$'a\x1B[2J.ts'`))
+
+  dev.write('../rules.mjs', '// new')
+  expect(await dev.reload(1)).toBe(lineFor('../rules.mjs'))
+
+  for (const n of [1, 2, 3, 4, 5]) dev.write(`${n}.ts`)
+  // On a busy machine, these changes can be spread over several reloads.
+  const later = () => dev.reloads().slice(2)
+  const named = (line: string) => line.match(/\d\.ts/g)?.length ?? 0
+  const counted = (line: string) => named(line) + Number(/and (\d) more/.exec(line)?.[1] ?? 0)
+  await waitFor(() => later().reduce((sum, line) => sum + counted(line), 0) >= 5)
+  expect(Math.max(...later().map(named))).toBeLessThanOrEqual(3)
+})
