@@ -25,12 +25,14 @@ import { type Block, fields, notChecked, verbatim } from './report.ts'
 export function describeEvent(view: EventView | InternalEventView, { isScanned = false } = {}): Block {
   const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: PartialEventNames = event ?? { ...(row && rowNames(row)) }
+  const timer = 'timer' in view ? view.timer : undefined
   const head: readonly Field[] = [
     ['event', shellQuote(id), 'exact'],
     ['state', stateText(view, isScanned)],
     ...Object.entries({ source, key, group }).map(
       ([name, value]): Field => [name, value && shellQuote(value), 'exact'],
     ),
+    ['timer', timer && shellQuote(timer), 'split'],
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),

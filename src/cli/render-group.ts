@@ -1,4 +1,5 @@
 import { countsText, formatTime, groupText, pluralize, shellQuote } from '../ops/format.ts'
+import type { SearchedEvent } from '../ops/replay/search-events.ts'
 import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
 import { addOne } from '../ops/tally.ts'
 import { progressText } from '../ops/wiring/handler-progress.ts'
@@ -38,9 +39,10 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
   ]
 }
 
-type ListedEvent = Pick<GroupEvent, 'type' | 'key' | 'created' | 'due' | 'failure' | 'handlers'>
+type ListedEvent = Pick<GroupEvent, 'type' | 'key' | 'created' | 'due' | 'failure' | 'handlers'> &
+  Pick<SearchedEvent, 'group' | 'timer'>
 
-/** Lists events, each with its type, key and times, and its state in each handler. */
+/** Lists events, each with its type, key and times, its group or timer, and its state in each handler. */
 export function eventTable<Listed extends ListedEvent>(
   head: readonly string[],
   events: readonly Listed[],
@@ -50,7 +52,7 @@ export function eventTable<Listed extends ListedEvent>(
     const listed = events.map((event) => ({
       cells: cellsOf(event),
       text: aboutText(event),
-      exact: handlersText(event, width - FRAME),
+      exact: [namesText(event, width - FRAME), handlersText(event, width - FRAME)].filter(Boolean).join('\n'),
     }))
     return renderEntries(head, listed, width)
   }
@@ -85,6 +87,13 @@ function aboutText({ type, key, created, due, failure }: ListedEvent): string {
   ]
     .filter(Boolean)
     .join(', ')
+}
+
+function namesText({ group, timer }: ListedEvent, width: number): string {
+  const fields = Object.entries({ group, timer }).map(
+    ([name, value]): Field => [name, value && shellQuote(value), 'split'],
+  )
+  return renderFields(fields, width).trimEnd()
 }
 
 function handlersText({ handlers }: ListedEvent, width: number): string {

@@ -1,34 +1,61 @@
 import Table from 'cli-table3'
 import { chunksOf } from '../base/chunks.ts'
 import { isTinyScan, scanText } from '../ops/format.ts'
-import { escapeBidi } from '../ops/printable.ts'
+import { escapeBidi, printable } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import type { Io } from './io.ts'
 
+/**
+ * The number of terminal columns that a line takes. A CJK character or an emoji takes two. Text that is not ASCII is
+ * measured by cli-table3, so that the result agrees with the tables that it draws.
+ */
+function columnsOf(line: string): number {
+  if (/^\p{ASCII}*$/u.test(line)) return line.length
+
+  const table = createTable([])
+  table.push([printable(line)])
+  return table.width - FRAME
+}
+
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
 export function wrap(text: string, width: number): string {
-  const lines: string[] = ['']
-  for (const word of escapeBidi(text).match(/\S+/g) ?? []) {
-    const line = lines.at(-1) ?? ''
-    if (line === '') lines[lines.length - 1] = word
-    else if (line.length + 1 + word.length <= width) lines[lines.length - 1] = `${line} ${word}`
-    else lines.push(word)
+  return fillLines(escapeBidi(text).match(/\S+/g) ?? [], ' ', width)
+}
+
+/** Breaks a name into lines between any two characters, and keeps all of its spaces. */
+function split(name: string, width: number): string {
+  if (columnsOf(name) <= width) return name
+
+  const characters = Array.from(new Intl.Segmenter().segment(name), ({ segment }) => segment)
+  return fillLines(characters, '', width)
+}
+
+function fillLines(parts: readonly string[], separator: string, width: number): string {
+  const lines: string[] = []
+  let used = 0
+  for (const part of parts) {
+    const size = columnsOf(part)
+    const fits = lines.length > 0 && used + separator.length + size <= width
+    lines.push(fits ? `${lines.pop()}${separator}${part}` : part)
+    used = fits ? used + separator.length + size : size
   }
   return lines.join('\n')
 }
 
+const LINE_BREAKS = { words: wrap, exact: (value: string): string => value, split }
+
 /**
  * One `name value` line of output. The line is omitted if the value is undefined. `'exact'` turns off word wrapping, so
- * that the value can be copied.
+ * that the value can be copied. `'split'` is for a name that must fit the width: it is broken only if it is too long.
  */
-export type Field = readonly [name: string, value: string | undefined, exact?: 'exact']
+export type Field = readonly [name: string, value: string | undefined, breaks?: 'exact' | 'split']
 
 /** Prints `name  value` lines. Long values are wrapped in their own column. */
 export function renderFields(all: readonly Field[], width: number): string {
   const fields = all.filter(([, value]) => value !== undefined)
   const names = Math.max(...fields.map(([name]) => name.length)) + 2
-  const lines = ([name, value = '', exact]: Field): string =>
-    `${name.padEnd(names)}${(exact ? value : wrap(value, Math.max(16, width - names))).replaceAll('\n', `\n${' '.repeat(names)}`)}\n`
+  const lines = ([name, value = '', breaks]: Field): string =>
+    `${name.padEnd(names)}${LINE_BREAKS[breaks ?? 'words'](value, Math.max(16, width - names)).replaceAll('\n', `\n${' '.repeat(names)}`)}\n`
   return fields.map(lines).join('')
 }
 
@@ -131,7 +158,7 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
 }
 
 function longestLine(text: string): number {
-  return text.split('\n').reduce((longest, { length }) => Math.max(longest, length), 0)
+  return text.split('\n').reduce((longest, line) => Math.max(longest, columnsOf(line)), 0)
 }
 
 function naturalWidths(head: Row, rows: readonly Row[]): number[] {

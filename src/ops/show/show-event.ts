@@ -12,6 +12,7 @@ import { type PauseState, readPauses } from '../pause/pause.ts'
 import { shownRow } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { findStoredLosses } from '../store/dynamo-verifier-items.ts'
+import { eventIn } from '../store/row-event.ts'
 import { countMessages, type DeadLetterQueue, deadLetterQueues, peekDlq } from '../store/sqs-queues.ts'
 import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
@@ -135,9 +136,13 @@ export async function showEvent(
 }
 
 /** An event whose notes are still structured, so that their commands can be printed on lines of their own. */
-export type InternalEventView = Omit<EventView, 'notes'> & { readonly notes?: readonly EventNote[] }
+export type InternalEventView = Omit<EventView, 'notes'> & {
+  readonly notes?: readonly EventNote[]
+  /** The name of the event's timer. Only the body has it, so it is absent once the event was canceled or forgotten. */
+  readonly timer?: string
+}
 
-export function asEventView({ notes, ...view }: InternalEventView): EventView {
+export function asEventView({ notes, timer: _, ...view }: InternalEventView): EventView {
   return { ...view, ...omitUndefined({ notes: notes?.map(noteText) }) }
 }
 
@@ -187,7 +192,7 @@ export async function readInternalEventView(
 
   return {
     id,
-    ...omitUndefined({ event: names, row: row?.summary }),
+    ...omitUndefined({ event: names, row: row?.summary, timer: timerOf(event, copies) }),
     ...omitUndefined({
       body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined,
     }),
@@ -214,6 +219,16 @@ export async function readInternalEventView(
       forgotten: forgotten || undefined,
       unchecked: undefinedIfEmpty(unchecked),
     }),
+  }
+}
+
+function timerOf({ row, ledgerEntries }: FoundEvent, copies: readonly DlqCopy[]): string | undefined {
+  try {
+    const letter = ledgerEntries.find(({ parts }) => parts > 0)
+    return eventIn(row?.body ?? letter?.letter()?.body ?? copies[0]?.message.Body)?.timer
+  } catch {
+    // The stored message is damaged. The rest of the event can still be shown.
+    return undefined
   }
 }
 

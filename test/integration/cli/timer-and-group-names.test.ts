@@ -1,0 +1,91 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { itemKey, rowKey } from '../../../src/table/row.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { startDynamo } from '../../support/services/dynamo.ts'
+import { DAY } from '../../support/setups/system.ts'
+import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
+
+const engine = await startDynamo()
+afterAll(engine.stop)
+
+const ORDER = { source: 'shop', type: 'order.placed', data: 'secret' }
+
+async function openShop() {
+  const pay = on('order.placed', 'pay', () => Promise.reject(new Error('down')), { maxAttempts: 1 })
+  const shop = await startSystemWithCli(engine.client, { shop: { handlers: [pay] } })
+  const { outboxTable: tableName } = shop.system
+  const { transact } = createOutbox({ client: engine.client, tableName })
+  const write = async (names: object) => (await transact({ events: [{ ...ORDER, ...names }] })).events[0]?.id ?? ''
+  const setTimer = (timer: string) => write({ timer, deliverAt: Date.now() + DAY })
+  const type = async (...args: string[]) => (await runCommand([...args, ...shop.where])).out
+  return { ...shop, tableName, write, setTimer, type }
+}
+
+const columnsOf = (line: string) => line.replace(/[\p{Script=Han}\p{Emoji_Presentation}]/gu, '..').length
+const tooWide = (out: string) => out.split('\n').filter((line) => columnsOf(line) > 80)
+const unbroken = (out: string) => out.replace(/[\s│]/g, '')
+
+it('`search` names the group or timer of each event that has one, and `show` names the timer', async () => {
+  const shop = await openShop()
+  const plain = await shop.write({})
+  expect((await shop.type('search')) + (await shop.type('show', plain))).not.toMatch(/group|timer/)
+
+  await shop.write({ group: 'order-17' })
+  const timer = await shop.setTimer('unpaid/18')
+  const found = await shop.type('search')
+  expect(found.match(/(group|timer) +\S+/g)?.sort()).toEqual(['group  order-17', 'timer  unpaid/18'])
+
+  const shown = await shop.type('show', timer)
+  expect(shown).toMatch(/^timer +unpaid\/18$/m)
+  expect(found + shown).not.toContain('secret')
+})
+
+describe.each([
+  ['a long name', 'x'.repeat(500)],
+  ['a CJK name', '注文'.repeat(10)],
+  ['a CJK name that has fewer characters than a line', '注文'.repeat(25)],
+  ['a long name with emoji', 'a📦注'.repeat(60)],
+])('%s', (_, name) => {
+  it('is printed in full within 80 columns', async () => {
+    const shop = await openShop()
+    await shop.write({ group: `g${name}` })
+    const timer = await shop.setTimer(`t${name}`)
+    const [found, shown] = [await shop.type('search'), await shop.type('show', timer)]
+
+    expect(tooWide(found + shown)).toEqual([])
+    expect(found).toMatch(/^┌/)
+    expect(unbroken(found)).toContain(`g${name}`)
+    expect(unbroken(found)).toContain(`t${name}`)
+    expect(unbroken(shown)).toContain(`t${name}`)
+  })
+})
+
+it('`search` wraps a CJK key by its width on the screen', async () => {
+  const shop = await openShop()
+  const key = '注文'.repeat(13)
+  await shop.write({ key })
+  const found = await shop.type('search')
+  expect(found).toContain(key)
+  expect(tooWide(found)).toEqual([])
+})
+
+it('a name stays text', async () => {
+  const shop = await openShop()
+  await shop.write({ group: 'a\u202eb  $(c)' })
+  const timer = await shop.setTimer('a\u202eb  $(c)')
+  const out = (await shop.type('search')) + (await shop.type('show', timer))
+  expect(out.split(String.raw`$'a\xE2\x80\xAEb  $(c)'`)).toHaveLength(4)
+  expect(out).not.toContain('\u202e')
+})
+
+it('`show` names the timer of a dead letter whose outbox row has expired', async () => {
+  const shop = await openShop()
+  const id = await shop.write({ timer: 'unpaid/18', key: 'k', deliverAt: Date.now() - 1000 })
+  await shop.run()
+  const Key = itemKey(rowKey({ source: 'shop', key: 'k' }))
+  await engine.client.send(new DeleteItemCommand({ TableName: shop.tableName, Key }))
+  expect(await shop.type('show', id)).toMatch(/^state +no row found[\s\S]*^timer +unpaid\/18$/m)
+})
