@@ -1,3 +1,4 @@
+import type { Clock } from '../../../src/base/clock.ts'
 import { type Commit, type HandlerContext, on } from '../../../src/consumer/index.ts'
 import type { Event, NewEvent } from '../../../src/event/event.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
@@ -74,7 +75,7 @@ export function openCommitSite(runner: (typeof COMMITTERS)[number], handle: (tur
     /** Writes events as another producer does. */
     produce: (events: readonly NewEvent[], cancels: readonly { source: string; key: string }[] = []) =>
       site.operate(({ dynamo: client, clock }) =>
-        createOutbox({ client, clock, tableName: 'outbox', region: REGION }).transact({ events, cancels }),
+        createOutbox({ client, clock: clock as Clock, tableName: 'outbox', region: REGION }).transact({ events, cancels }),
       ),
     /** Writes both events, and returns the state of the first one once the second has run, or after `ms`. */
     play: async (ms = 5 * MINUTE) => {
