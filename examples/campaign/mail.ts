@@ -32,7 +32,7 @@ export const fanOut = on(
           MailRequested.create({
             source: 'mail',
             key: `${data.campaignId}/${sk}`,
-            data: { ...data, recipientId: sk, to: email },
+            data: { campaignId: data.campaignId, subject: data.subject, recipientId: sk, to: email },
           }),
         ),
         next: LastEvaluatedKey,

@@ -3,9 +3,9 @@ import { CampaignStarted } from './events.ts'
 
 const outbox = createOutbox()
 
-export async function handler(data: { campaignId: string; subject: string }) {
+export async function handler({ campaignId, subject }: { campaignId: string; subject: string }) {
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.CAMPAIGNS_TABLE, Item: { pk: 'campaigns', sk: data.campaignId } } }],
-    events: [CampaignStarted.create({ source: 'campaigns', key: data.campaignId, data })],
+    writes: [{ Put: { TableName: process.env.CAMPAIGNS_TABLE, Item: { pk: 'campaigns', sk: campaignId } } }],
+    events: [CampaignStarted.create({ source: 'campaigns', key: campaignId, data: { campaignId, subject } })],
   })
 }

@@ -3,10 +3,9 @@ import { OrderPlaced } from './events.ts'
 
 const outbox = createOutbox()
 
-export async function handler(order: { orderId: string; item: string; total: number }) {
-  const { orderId } = order
+export async function handler({ orderId, item, total }: { orderId: string; item: string; total: number }) {
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item: { pk: `order/${orderId}`, ...order } } }],
-    events: [OrderPlaced.create({ source: 'shop', key: `placed/${orderId}`, data: order })],
+    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item: { pk: `order/${orderId}`, orderId, item, total } } }],
+    events: [OrderPlaced.create({ source: 'shop', key: `placed/${orderId}`, data: { orderId, item, total } })],
   })
 }

@@ -8,9 +8,10 @@ const outbox = createOutbox({ client: new DynamoDBClient() })
 //   new PutEventsCommand({
 //     Entries: [{ EventBusName, Source: 'app.users', DetailType: 'User Added', Detail: JSON.stringify(user) }],
 //   })
-export async function handler(user: { userId: string }) {
+export async function handler({ userId }: { userId: string }) {
+  const user = { userId }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: { S: `user/${user.userId}` } } } }],
-    events: [{ source: 'app.users', type: 'User Added', key: `added/${user.userId}`, data: user }],
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: { S: `user/${userId}` } } } }],
+    events: [{ source: 'app.users', type: 'User Added', key: `added/${userId}`, data: user }],
   })
 }

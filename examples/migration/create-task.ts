@@ -12,11 +12,12 @@ const outbox = createOutbox()
 //       priority: { DataType: 'Number', StringValue: String(priority) },
 //     },
 //   })
-export async function handler({ priority, ...task }: { taskId: string; tenantId: string; priority: number }) {
+export async function handler({ taskId, tenantId, priority }: { taskId: string; tenantId: string; priority: number }) {
+  const task = { taskId, tenantId }
   // The subject and the priority are not in the message, so the route takes them from headers.
   const headers = { title: 'New task', priority: String(priority) }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `task/${task.taskId}`, ...task } } }],
-    events: [{ source: 'tasks', type: 'task.created', key: `created/${task.taskId}`, data: task, headers }],
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `task/${taskId}`, taskId, tenantId } } }],
+    events: [{ source: 'tasks', type: 'task.created', key: `created/${taskId}`, data: task, headers }],
   })
 }

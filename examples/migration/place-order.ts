@@ -10,10 +10,10 @@ const outbox = createOutbox()
 //     MessageGroupId: order.customerId,
 //     MessageAttributes: { event: { DataType: 'String', StringValue: 'order.placed' } },
 //   })
-export async function handler(order: { orderId: string; customerId: string }) {
-  const { orderId, customerId } = order
+export async function handler({ orderId, customerId }: { orderId: string; customerId: string }) {
+  const order = { orderId, customerId }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `order/${orderId}`, ...order } } }],
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `order/${orderId}`, orderId, customerId } } }],
     events: [{ source: 'shop', type: 'order.placed', key: `placed/${orderId}`, group: customerId, data: order }],
   })
 }

@@ -3,9 +3,11 @@ import { type Order, OrderPlaced } from './events.ts'
 
 const outbox = createOutbox()
 
-export async function handler(order: Order): Promise<void> {
+export async function handler({ orderId, email, total, address }: Order): Promise<void> {
+  // Take only named fields. A caller can send others, such as `pk`.
+  const order = { orderId, email, total, ...(address && { address: { zip: address.zip } }) }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item: { pk: `order/${order.orderId}`, ...order } } }],
-    events: [OrderPlaced.create({ source: 'shop', key: `placed/${order.orderId}`, data: order })],
+    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item: { ...order, pk: `order/${orderId}` } } }],
+    events: [OrderPlaced.create({ source: 'shop', key: `placed/${orderId}`, data: order })],
   })
 }

@@ -1,4 +1,4 @@
-import type { Outbox } from 'dynamodb-outbox'
+import { isOutboxError, type Outbox } from 'dynamodb-outbox'
 import { ConfirmationRequested, OrderPlaced, OrderUnpaid, SOURCE } from './events.ts'
 import { PAYMENT_MS, unpaidKey } from './payment.ts'
 
@@ -15,20 +15,30 @@ type Orders = { readonly outbox: Outbox; readonly shopTable: string; readonly no
  * Writes an order and its events in one transaction. Either all of them are stored, or nothing is. One event waits, and
  * cancels the order if it is not paid in time.
  *
- * You can safely call it again. The keys of the events contain the order id, so a second call writes nothing and
- * returns `placed: false`.
+ * You can safely call it again: a second call writes nothing, and returns `placed: false`. The keys of the events catch
+ * a retry. They expire, so the condition protects an older order.
  */
 export function createPlaceOrder({ outbox, shopTable, now }: Orders) {
-  return async (order: Order): Promise<{ placed: boolean }> => {
-    const { orderId, customerId } = order
-    const { duplicate } = await outbox.transact({
-      writes: [{ Put: { TableName: shopTable, Item: { pk: `ORDER#${orderId}`, ...order } } }],
-      events: [
-        OrderPlaced.create({ source: SOURCE, group: customerId, sequence: 'auto', data: order }),
-        ConfirmationRequested.create({ source: SOURCE, key: `confirmation:${orderId}`, data: { orderId, customerId } }),
-        OrderUnpaid.create({ ...unpaidKey(orderId), data: { orderId }, deliverAt: new Date(now() + PAYMENT_MS) }),
-      ],
-    })
-    return { placed: !duplicate }
+  // Take only named fields. A caller can send others, such as `pk` or `paid`.
+  return async ({ orderId, customerId, sku, quantity }: Order): Promise<{ placed: boolean }> => {
+    const Put = {
+      TableName: shopTable,
+      Item: { pk: `ORDER#${orderId}`, orderId, customerId, sku, quantity },
+      ConditionExpression: 'attribute_not_exists(pk)',
+    }
+    const order = { orderId, customerId, sku, quantity }
+    const events = [
+      OrderPlaced.create({ source: SOURCE, group: customerId, sequence: 'auto', data: order }),
+      ConfirmationRequested.create({ source: SOURCE, key: `confirmation:${orderId}`, data: { orderId, customerId } }),
+      OrderUnpaid.create({ ...unpaidKey(orderId), data: { orderId }, deliverAt: new Date(now() + PAYMENT_MS) }),
+    ]
+    try {
+      const { duplicate } = await outbox.transact({ writes: [{ Put }], events })
+      return { placed: !duplicate }
+    } catch (error) {
+      // A conflict also means that the order exists: only one of its keys has expired, or it has another customer.
+      if (isOutboxError(error, 'CONDITION_FAILED') || isOutboxError(error, 'EVENT_CONFLICT')) return { placed: false }
+      throw error
+    }
   }
 }

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
@@ -29,6 +29,17 @@ export function withLocalImports(code: string): string {
   return code
     .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
     .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.(m?)js)?'/g, "'$1.$2ts'")
+}
+
+/** Imports a copy of an example's module, so that it connects to this test's tables. */
+export async function openExample(path: string) {
+  const [example = '', file = ''] = path.split('/')
+  const from = join(ROOT, 'examples', example)
+  const folder = await mkdtemp(join(inject('testFiles'), 'example-'))
+  for (const name of await readdir(from))
+    if (name.endsWith('.ts'))
+      await writeFile(join(folder, name), withLocalImports(await readFile(join(from, name), 'utf8')))
+  return import(join(folder, file))
 }
 
 /** Calls a producer as a client that retries does: twice concurrently, and then once more. Returns the three results. */

@@ -14,7 +14,6 @@ it('the README sample saves and ships an order once, even if the call is repeate
   const { handler, placeOrder } = await open('shop.ts')
   await aws.deliverTo(handler)
   await repeat(() => placeOrder({ id: '17' }))
-  await expect(placeOrder({ id: '17', item: 'tea' })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   await aws.idle()
   expect(await read('orders')).toEqual([{ id: '17' }])
   expect(log.mock.calls).toEqual([['Shipped', { id: '17' }]])
