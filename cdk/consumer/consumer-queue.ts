@@ -32,7 +32,7 @@ export const LONGEST_RETENTION = Duration.days(14)
  * failing. A low value would let SQS move healthy messages to the DLQ just because the function was throttled or the
  * ledger table was unavailable.
  */
-const MAX_RECEIVE_COUNT = 1000
+export const MAX_RECEIVE_COUNT = 1000
 
 /** Creates a queue and its dead-letter queue. Both are encrypted, and need TLS. FIFO queues get high throughput. */
 export function createQueues(scope: Construct, props: ConsumerQueueProps): { queue: Queue; deadLetterQueue: IQueue } {

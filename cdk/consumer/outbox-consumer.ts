@@ -48,6 +48,7 @@ import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
 import { reportInvocations } from './invocations.ts'
 import { listedName } from './namesakes.ts'
+import { reportOwnQueue } from './own-queue.ts'
 import { reportConsumerGaps } from './report-gaps.ts'
 import { warnOfRejectedRules } from './rule-targets.ts'
 
@@ -89,6 +90,12 @@ export type OutboxConsumerProps = {
   /**
    * An existing queue. Also set `deadLetterQueue`. If you give a deployed consumer another queue, its queued events stay
    * behind in the old one.
+   *
+   * Give it a `maxReceiveCount` of 1,000. With 3 or 5, a pause or an outage of two minutes moves a whole batch to the
+   * dead-letter queue, and later events overtake it. Give both queues a retention of 14 days, because SQS deletes
+   * messages after 4 days by default. If the queue must keep them for less, set `QUEUE_RETENTION_SECONDS` on the
+   * function to that time. The visibility timeout should be six times the function's timeout, and at least 30 minutes.
+   * `doctor` checks the deployed queues.
    * @default - a queue is created
    */
   readonly queue?: IQueue
@@ -141,7 +148,8 @@ export type OutboxConsumerProps = {
   readonly batchSize?: number
   /**
    * A customer-managed KMS key for the queue, the dead-letter queue and the ledger table. The stack must have an
-   * explicit Region. If you change the key, keep the old one allowed, as for the outbox's `encryptionKey`.
+   * explicit Region. Pass the key, and not an alias, because IAM policies cannot grant access by an alias's ARN. If you
+   * change the key, keep the old one allowed, as for the outbox's `encryptionKey`.
    * @default - in `addConsumer`, the outbox's key if it has one. Otherwise the default encryption of SQS and DynamoDB
    */
   readonly encryptionKey?: IKey
@@ -283,6 +291,7 @@ export class OutboxConsumer extends Construct {
       reportConsumerGaps(this, all)
       checkMove(this, all)
       warnOfRejectedRules(this, queue)
+      if (props.queue !== undefined) reportOwnQueue(this, queue, deadLetterQueue)
       reportInvocations(this, handler, this.mapping)
       return [...checkManagedInstances(this, handler)]
     }

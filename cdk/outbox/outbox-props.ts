@@ -31,7 +31,8 @@ export type TransactionalOutboxProps = FunctionOptions & {
   readonly tableName?: string
   /**
    * A customer-managed KMS key for the table, the relay's queues and the logs. Consumers that you add with
-   * `addConsumer` inherit it. The stack must have an explicit Region.
+   * `addConsumer` inherit it. The stack must have an explicit Region. Pass the key, and not an alias, because IAM
+   * policies cannot grant access by an alias's ARN.
    *
    * If you change the key, grant the old one to your functions and operators yourself. They need it for 14 days,
    * because queued messages keep their key, and for as long as a restored table uses it.
