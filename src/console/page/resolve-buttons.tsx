@@ -90,6 +90,9 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
           .map(([, text]) => text)
           .join(', ')}
       </p>
+      {select.ids === undefined && (
+        <p>More dead letters of this cause are included if they arrive before you confirm.</p>
+      )}
       {statesOf(spared).map(([state, text]) => (
         <p key={text}>
           Left alone: {text}.{' '}
