@@ -1,9 +1,12 @@
 import { join } from 'node:path'
 import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Match, Template } from 'aws-cdk-lib/assertions'
+import { EventBus, Rule } from 'aws-cdk-lib/aws-events'
+import { AccountRootPrincipal, Role } from 'aws-cdk-lib/aws-iam'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
-import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { EventBridgeDestination, OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { on } from '../../../src/consumer/index.ts'
 import {
   createApp,
   permissionsOf,
@@ -14,6 +17,7 @@ import {
   synthesise,
   textOf,
 } from '../../support/cdk/cdk.ts'
+import { checkCycles } from '../../support/cdk/cycles.ts'
 import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
 import { writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'
@@ -41,6 +45,71 @@ it("the guide's sample connects a consumer in another stack to the outbox", asyn
   expect(triggersOf(template('Billing'))).toEqual(['OutboxConsumersBillingQueue.Arn → ChargeOrder'])
   template('Billing').allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
   expect(environmentOf(template('Billing'), 'ChargeOrder')['OUTBOX_TABLE']).toContain('OutboxTable')
+})
+
+const handling = (...types: string[]) => ({ name: 'billing', handlers: [on(types, 'charge', () => {})] })
+
+it.each([
+  ['publishes events deploys first', true, ['Shop']],
+  ['only reads events leaves out', false, []],
+])("the routes are in the outbox's stack, which a consumer that %s", (_, emitsEvents, dependencies) => {
+  const { shop, shipping } = createStacks(SHOP)
+  const props = { handler: someFunction(shipping), consumer: handling('order.rated'), emitsEvents }
+  new TransactionalOutbox(shop, 'Outbox').addConsumer('Billing', props)
+  expect(environmentOf(Template.fromStack(shop), 'OutboxRelay')['OUTBOX_ROUTES']).toContain('order.rated')
+  expect(shipping.dependencies.map(({ stackName }) => stackName)).toEqual(dependencies)
+})
+
+it("a rule in another stack gets a new type only from that stack, which the outbox's deployment leaves out", () => {
+  const { shop, shipping } = createStacks(SHOP)
+  const eventBus = new EventBus(shop, 'Bus')
+  new TransactionalOutbox(shop, 'Outbox').addRoute({ source: 'shop', to: new EventBridgeDestination(eventBus) })
+  const props = { handler: someFunction(shipping), consumer: handling('order.rated'), fifo: false }
+  const detailType = new OutboxConsumer(shipping, 'Consumer', props).handledTypes()
+  new Rule(shipping, 'Rule', { eventBus, eventPattern: { detailType } })
+  const EventPattern = { 'detail-type': ['order.rated'] }
+  Template.fromStack(shipping).hasResourceProperties('AWS::Events::Rule', { EventPattern })
+  expect(JSON.stringify(Template.fromStack(shop))).not.toContain('order.rated')
+  expect(shop.dependencies).toEqual([])
+})
+
+type Place = 'outbox' | 'consumer' | 'third' | 'parent'
+
+/** Synthesizes an app whose operator's role is in `place`. */
+function grantIn(place: Place, layout: 'addConsumer' | 'consumer first' | 'nested in the outbox' | 'both nested') {
+  const app = createApp()
+  const parent = new Stack(app, 'Shop')
+  const home = layout === 'both nested' ? new NestedStack(parent, 'Events') : parent
+  const billing = layout.includes('nested') ? new NestedStack(parent, 'Billing') : new Stack(app, 'Billing')
+  const outbox = new TransactionalOutbox(home, 'Outbox')
+  const handler = someFunction(billing)
+  const consumer =
+    layout === 'consumer first'
+      ? new OutboxConsumer(billing, 'Consumer', { handler })
+      : outbox.addConsumer('Billing', { handler, emitsEvents: true })
+  if (layout === 'consumer first') outbox.addRoute({ source: 'shop', to: new SqsDestination(consumer.queue) })
+  const scope = { outbox: home, consumer: billing, third: new Stack(app, 'Operators'), parent }[place]
+  const role = new Role(scope, 'OnCall', { assumedBy: new AccountRootPrincipal() })
+  outbox.grantOperate(role)
+  consumer.grantOperate(role)
+  checkCycles(app.synth().directory)
+}
+
+it.each([
+  ['third', 'addConsumer'],
+  ['third', 'consumer first'],
+  ['parent', 'nested in the outbox'],
+  ['parent', 'both nested'],
+] as const)("the operator's role closes no cycle in the %s stack (%s)", (place, layout) => {
+  expect(() => grantIn(place, layout)).not.toThrow()
+})
+
+it.each([
+  ['outbox', 'addConsumer'],
+  ['consumer', 'consumer first'],
+  ['outbox', 'both nested'],
+] as const)("control: the operator's role closes a cycle in the stack of the %s (%s)", (place, layout) => {
+  expect(() => grantIn(place, layout)).toThrow(/cycl|circular/i)
 })
 
 it("the guide's two-stack sample lets a consumer's stack be deployed before the outbox's stack", async () => {
