@@ -24,8 +24,9 @@ describe('the check before the table of a failed first deployment is deleted', a
         FilterExpression: flagValue('filter-expression'),
         ExpressionAttributeValues: JSON.parse(flagValue('expression-attribute-values')),
       }
-      const pages = await Array.fromAsync(paginateScan({ client: aws.dynamo, pageSize: 1 }, input))
-      return pages.reduce((sum, { Count = 0 }) => sum + Count, 0)
+      let sum = 0
+      for await (const { Count = 0 } of paginateScan({ client: aws.dynamo, pageSize: 1 }, input)) sum += Count
+      return sum
     }
     return { ...page, count }
   }

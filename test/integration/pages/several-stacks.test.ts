@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Match, Template } from 'aws-cdk-lib/assertions'
-import { EventBus, Rule } from 'aws-cdk-lib/aws-events'
+import { EventBus, type IEventBus, Rule } from 'aws-cdk-lib/aws-events'
 import { AccountRootPrincipal, Role } from 'aws-cdk-lib/aws-iam'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
@@ -62,7 +62,7 @@ it.each([
 
 it("a rule in another stack gets a new type only from that stack, which the outbox's deployment leaves out", () => {
   const { shop, shipping } = createStacks(SHOP)
-  const eventBus = new EventBus(shop, 'Bus')
+  const eventBus = new EventBus(shop, 'Bus') as IEventBus
   new TransactionalOutbox(shop, 'Outbox').addRoute({ source: 'shop', to: new EventBridgeDestination(eventBus) })
   const props = { handler: someFunction(shipping), consumer: handling('order.rated'), fifo: false }
   const detailType = new OutboxConsumer(shipping, 'Consumer', props).handledTypes()

@@ -21,8 +21,8 @@ describe('a handler that works in pages is renamed, and its events are replayed 
       const work: HandleFunction = async ({ data }, { cursor, commit }) => {
         if (cursor === undefined) return await commit([], { next: { page: 2 } })
         if (isBroken) throw permanentError('refused')
-        await commit([])
         finished.push((data as Order).name)
+        return await commit([])
       }
       return { handlers: [on('order.placed', name, work, { onDeadLetter: 'hold' })] }
     }
