@@ -65,6 +65,14 @@ const CAUSES: Record<string, Cause> = {
     cancels: [{ source: 'mail', key: 'used' }],
     ends: SUCCEEDS,
   },
+  'an event to cancel is canceled already': {
+    prepare: async ({ produce }) => {
+      await produce([{ ...used, deliverAt }])
+      await produce([], [{ source: 'mail', key: 'used' }])
+    },
+    cancels: [{ source: 'mail', key: 'used' }],
+    ends: SUCCEEDS,
+  },
   'an event was canceled in advance': {
     prepare: ({ produce }) => produce([], [{ source: 'mail', key: 'used' }]),
     events: [{ ...used, deliverAt }],

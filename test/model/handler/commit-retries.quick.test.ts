@@ -6,7 +6,7 @@ import { DAY, increment } from '../simulator/site.ts'
 import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite } from './commit-site.ts'
 
 type Reason = { Code: string; Item?: unknown }
-type Transaction = { TransactItems: unknown[] }
+type Transaction = { TransactItems: unknown[]; ClientRequestToken: string }
 
 const keyed = (count: number) => Array.from({ length: count }, (_, n) => followUp({ key: `mail-${n}` }))
 const reasonsOf = (error: unknown) => (error as { CancellationReasons: Reason[] }).CancellationReasons
@@ -148,4 +148,27 @@ it('stops sending a commit after two minutes, although each request finds a new 
   await site.until(() => site.runs[0]?.code !== undefined, 600_000)
   expect(site.runs[0]).toEqual({ attempt: 1, code: 'TRANSACTION_BUSY' })
   expect(times.length).toEqual(30)
+})
+
+it('resends the unanswered request of a page with events until DynamoDB commits or rejects it', async () => {
+  const options = { events: [followUp()], cancels: [{ source: 'mail', key: 'racing' }], next: 2 }
+  const site = openCommitSite('Lambda consumer', ({ commit }) => commit([increment('count')], options))
+  await site.produce([followUp({ key: 'racing', deliverAt: new Date(START + DAY) })])
+  const [scheduled = {}] = site.outbox.items()
+  site.outbox.delete(scheduled.pk?.S ?? '', scheduled.sk?.S)
+
+  // Request 1 gets no answer, and 2 finds no event to cancel. That event is scheduled before request 3, so request 4
+  // asks whether 1 has committed late. A conflict does not answer that question.
+  const tokens: string[] = []
+  onTransaction(site, async (apply, { TransactItems, ClientRequestToken }) => {
+    const request = tokens.push(ClientRequestToken)
+    if (request === 1) throw Object.assign(new Error('no answer'), { name: 'TimeoutError' })
+    if (request === 3) site.outbox.put(scheduled)
+    if (request === 4) throw cancellationError(TransactItems.map(() => ({ Code: 'TransactionConflict' })))
+    return apply()
+  })
+
+  expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
+  expect(tokens.slice(0, 5).map((token) => token === tokens[0])).toEqual([true, true, false, true, true])
+  expect(site.effects).toEqual(['count'])
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { runInNewContext } from 'node:vm'
 import { afterEach, expect, it, vi } from 'vitest'
-import { cloneInRealm } from '../../../src/base/clone.ts'
+import { cloneIfPossible, cloneInRealm } from '../../../src/base/clone.ts'
 import { MAX_DEPTH } from '../../../src/event/read-json.ts'
 
 afterEach(() => vi.unstubAllGlobals())
@@ -34,4 +34,11 @@ it('keeps a cycle', () => {
   const list = cloneOf('(list = [], list.push(list), list)')
   expect(list).toBeInstanceOf(Array)
   expect(list[0]).toBe(list)
+})
+
+it('cloneIfPossible still copies plain data if structuredClone returns the objects of another realm', () => {
+  vi.stubGlobal('structuredClone', (value: unknown) => runInNewContext(`(${JSON.stringify(value)})`))
+  const data = { lines: [{ n: 1 }] }
+  expect(cloneIfPossible(data)).toStrictEqual(data)
+  expect(cloneIfPossible(data)).not.toBe(data)
 })
