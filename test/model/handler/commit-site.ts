@@ -75,7 +75,10 @@ export function openCommitSite(runner: (typeof COMMITTERS)[number], handle: (tur
     /** Writes events as another producer does. */
     produce: (events: readonly NewEvent[], cancels: readonly { source: string; key: string }[] = []) =>
       site.operate(({ dynamo: client, clock }) =>
-        createOutbox({ client, clock: clock as Clock, tableName: 'outbox', region: REGION }).transact({ events, cancels }),
+        createOutbox({ client, clock: clock as Clock, tableName: 'outbox', region: REGION }).transact({
+          events,
+          cancels,
+        }),
       ),
     /** Writes both events, and returns the state of the first one once the second has run, or after `ms`. */
     play: async (ms = 5 * MINUTE) => {
