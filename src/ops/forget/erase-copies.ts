@@ -82,8 +82,11 @@ export async function eraseCopies(
   let seen = 0
   const letters = [...stored.letters, ...erasedLetters]
   const named = found.flatMap(({ ledgerEntries }) => ledgerEntries)
+  // If the ledger's GSI is missing or denied, only its copy leads to a dead letter.
+  const lettersByTag = new Map(stored.letters.map((letter) => [letter.tag, letter]))
   const { queues } = await eachCopy(system, letters, { ...search, named }, async (copies, remove) => {
     await eraseBatch(pass, copies, remove)
+    for (const { kind, letter } of copies) if (kind === 'stored') lettersByTag.set(letter.tag, letter)
     seen += copies.length
     search.onProgress?.(seen)
   })
@@ -102,7 +105,7 @@ export async function eraseCopies(
     if (delayed !== 0) await reportDelayed(pass, { queueUrl, delayed, isSuspect: suspectUrls.includes(queueUrl) })
   }
 
-  const unparsed = await remnantsInUnparsed(found, stored.letters, search.signal)
+  const unparsed = await remnantsInUnparsed(found, [...lettersByTag.values()], search.signal)
   return { ...pass.result, remains: [...pass.result.remains, ...unparsed] }
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, DAY, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const SCAN = { ...ANN, onEstimate: () => true }
 const UNDELIVERED = { ...SCAN, undelivered: true }
@@ -69,6 +69,24 @@ describe('`forget` of an event whose message could not be parsed', () => {
     shop.skip(5 * MINUTE)
 
     expect((await forget(shop.system, { id }, SCAN)).remains?.map((one) => one.id)).toEqual([newId])
+  })
+
+  it('finds the dead letter by its copy if the GSI of the ledger is denied', async () => {
+    const { shop, newId } = await openBrokenShop('csv/1')
+    shop.operator.always(asks('Query', '"IndexName":"open"'), refused('AccessDeniedException'))
+
+    expect((await forget(shop.system, ERASED, UNDELIVERED)).remains).toContainEqual(
+      expect.objectContaining({ id: newId }),
+    )
+  })
+
+  it('finds the dead letter in the ledger after its copy has expired', async () => {
+    const { shop, newId } = await openBrokenShop('csv/1')
+    shop.skip(15 * DAY)
+    expect(shop.deadLetters.receive(1)).toEqual([])
+
+    const { remains = [] } = await forget(shop.system, ERASED, UNDELIVERED)
+    expect(remains.map(({ id }) => id)).toContain(newId)
   })
 
   it('fails if the ledger cannot be read, instead of reporting a complete erasure', async () => {
