@@ -117,7 +117,7 @@ export async function remnantsInEffects(
         const text = `${writtenBy} has just written it. Run \`forget\` again`
         remains.push({ where: 'outbox', name: outboxTable, id, text })
       } else if (effect.row === undefined && !mayHaveExpired) {
-        remains.push({ where: 'outbox', name: `of ${writtenBy}`, id, text: notInOutboxText(effect) })
+        remains.push({ where: 'outbox', name: `of ${writtenBy}`, id, text: notInOutboxText(cause, effect) })
       }
     }
 
@@ -133,9 +133,9 @@ function lastRunAt({ row }: LedgerEntry): number {
   return isClosed(row) && row.lease > 0 ? Math.min(row.changed, row.lease) : row.changed
 }
 
-/** Only a ledger row of the effect's first round shows that its outbox row is too young to have expired. */
-function notInOutboxText({ ledgerEntries }: FoundEvent): string {
-  return ledgerEntries.some(({ row }) => row?.round === 0)
+/** Only a ledger row in its first round proves that the effect is young, because a later round may be a replay. */
+function notInOutboxText(cause: LedgerEntry, effect: FoundEvent): string {
+  return [cause, ...effect.ledgerEntries].some(({ row }) => row?.round === 0)
     ? 'its row is not in this outbox. Forget it there, with --system'
     : 'its row is not in this outbox, and may have expired. If that handler writes to another outbox, forget it there, with --system'
 }

@@ -41,6 +41,11 @@ async function openShop({ isHandledHere }: { isHandledHere: boolean }) {
 const ELSEWHERE = 'its row is not in this outbox. Forget it there, with --system'
 const UNKNOWN_AGE = expect.stringMatching(/may have expired.*--system/)
 
+it('`forget --related` points to another outbox if the cause was never replayed', async () => {
+  const { remnantsOn } = await openShop({ isHandledHere: false })
+  expect(await remnantsOn(1)).toEqual([ELSEWHERE])
+})
+
 describe('`forget --related` after a replay of the cause', () => {
   it('is complete if the ledger shows that the row of the effect has expired', async () => {
     const { replayOn, remnantsOn } = await openShop({ isHandledHere: true })
