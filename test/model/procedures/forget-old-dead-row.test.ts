@@ -61,6 +61,21 @@ it("a worker's old dead letter outlasts `forget` of its reused key, until `dead-
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
+it('after a discard, `search` finds that row', async () => {
+  const shop = await openWithDeadRow(31)
+  await writeAndWork(shop, 'secret-new')
+  await shop.type(`discard --all --reason "test" ${WORKERS} --yes`, 0)
+
+  await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
+  expect(tablesWith(shop, 'secret-old')).toEqual(['outbox'])
+
+  const page = await shop.read('operate/forget.md')
+  page.says('If you have discarded it, look for its `key` in `search --data --scan --json` instead')
+  const { events } = JSON.parse((await shop.type(`search --data --scan --json ${WORKERS}`, 0)).out)
+  for (const { id, key } of events) if (key === KEY) await shop.type(`forget ${id} ${WORKERS} --yes`, 0)
+  expect(tablesWith(shop, 'secret')).toEqual([])
+})
+
 it("control: its key finds a worker's dead letter for 30 days", async () => {
   const shop = await openWithDeadRow(29)
 

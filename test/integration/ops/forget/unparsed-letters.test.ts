@@ -97,6 +97,21 @@ describe('`forget` of an event whose message could not be parsed', () => {
   })
 })
 
+it('the listed dead letters lead to a message that only another consumer could not parse', async () => {
+  const shop = openWiredShop({ consumers: ['c', 'd'], each: { d: { decode: brokenDecode, decodeFirst: true } } })
+  shop.fix()
+  const [id] = await shop.order(['a'])
+  shop.skip(5 * MINUTE)
+
+  expect(await forget(shop.system, { id }, ANN)).not.toHaveProperty('remains')
+  expect(shop.inTables('secret')).toEqual(['ledger-d'])
+
+  const { items } = await listDeadLetters(shop.direct, { data: true })
+  expect(items).toMatchObject([{ handler: 'd/-', body: expect.stringContaining('secret') }])
+  for (const item of items) await forget(shop.system, { id: item.id }, SCAN)
+  expect(shop.search('secret')).toEqual([])
+})
+
 describe('`forget` ignores an unparsable dead letter', () => {
   it('of another event', async () => {
     const { shop } = await openBrokenShop('csv/2')
