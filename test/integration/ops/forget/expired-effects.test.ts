@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { discard, forget, replay } from '../../../../src/ops/index.ts'
+import { discard, discardRelated, forget, replay } from '../../../../src/ops/index.ts'
 import { ANN, DAY, fail, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const RELATED = { ...ANN, related: true, onEstimate: () => true }
@@ -44,6 +44,21 @@ const UNKNOWN_AGE = expect.stringMatching(/may have expired.*--system/)
 it('`forget --related` points to another outbox if the cause was never replayed', async () => {
   const { remnantsOn } = await openShop({ isHandledHere: false })
   expect(await remnantsOn(1)).toEqual([ELSEWHERE])
+})
+
+it('`forget --related` does not date an effect by the lease of a ledger row that was never claimed', async () => {
+  const shop = openWiredShop()
+  shop.handle = ({ ctx }) => ctx.commit([], { events: EVENTS })
+  const id = await shop.write({ key: 'cause' })
+  await shop.relayPending()
+  await shop.deliver()
+  await shop.relayPending()
+  await discardRelated(shop.direct, { id }, WHY)
+  expect(shop.rows.items().filter(({ lease }) => lease?.N === '0')).toHaveLength(1)
+  shop.outboxRows.delete('K#shop/effect', '-')
+
+  const { remains = [] } = await forget(shop.system, { id }, RELATED)
+  expect(remains.map(({ text }) => text)).toContain(ELSEWHERE)
 })
 
 describe('`forget --related` after a replay of the cause', () => {

@@ -71,6 +71,28 @@ describe('`forget` of an event whose message could not be parsed', () => {
     expect((await forget(shop.system, { id }, SCAN)).remains?.map((one) => one.id)).toEqual([newId])
   })
 
+  it('reports it although a later redrive was handled', async () => {
+    const { shop, newId } = await openBrokenShop('csv/1')
+    shop.fix()
+    shop.deploy()
+    await redriveAndRun(shop, 'csv/1')
+    expect(shop.done).toHaveLength(1)
+
+    expect((await forget(shop.system, ERASED, SCAN)).remains?.map(({ id }) => id)).toEqual([newId])
+  })
+
+  it('reports it although another event of the group was handled in its first round', async () => {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order(['a'], 'ann')
+    shop.deploy({ decode: brokenDecode, decodeFirst: true })
+    await shop.order(['b'], 'ann')
+    shop.skip(5 * MINUTE)
+
+    const { remains } = await forget(shop.system, { source: 'shop', group: 'ann' }, SCAN)
+    expect(remains).toMatchObject([{ id: (await unparsedIds(shop))[0] }])
+  })
+
   it('finds the dead letter by its copy if the GSI of the ledger is denied', async () => {
     const { shop, newId } = await openBrokenShop('csv/1')
     shop.operator.always(asks('Query', '"IndexName":"open"'), refused('AccessDeniedException'))
@@ -110,6 +132,13 @@ it('the listed dead letters lead to a message that only another consumer could n
   expect(items).toMatchObject([{ handler: 'd/-', body: expect.stringContaining('secret') }])
   for (const item of items) await forget(shop.system, { id: item.id }, SCAN)
   expect(shop.search('secret')).toEqual([])
+})
+
+it('`forget` does not read the stored messages of the dead letters of handlers', async () => {
+  const { shop } = await openBrokenShop('csv/1')
+
+  await forget(shop.system, ERASED, UNDELIVERED)
+  expect(shop.operator.requests.filter(asks('Query', 'csv/2'))).toEqual([])
 })
 
 describe('`forget` ignores an unparsable dead letter', () => {

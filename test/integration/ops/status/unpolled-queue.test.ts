@@ -72,3 +72,13 @@ describe.each([true, false])('while an event waits under a daily limit (FIFO: %s
     expect(await read()).toEqual({ hasNote: false, concerns: ['late', 'queue'] })
   })
 })
+
+it('without a planned wait, `status` reports a stopped mapping as a problem, and not also as a note', async () => {
+  const shop = openWiredShop()
+  await shop.write({ key: 'a' })
+  await shop.relayPending()
+
+  const { concerns, notes } = await readStatus({ ...shop.direct, readOldestMessage: async () => HOUR })
+  expect(concerns).toContainEqual(expect.objectContaining({ kind: 'queue' }))
+  expect(notes).not.toContainEqual(expect.stringContaining(NOTE))
+})
