@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { OutboxError } from '../../../src/base/errors.ts'
 import { cancellationError } from '../../../src/testing/dynamodb/dynamo-writes.ts'
+import { refusal } from '../simulator/faults.ts'
 import { START } from '../simulator/simulator.ts'
 import { DAY, increment } from '../simulator/site.ts'
-import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite } from './commit-site.ts'
+import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite, type Turn } from './commit-site.ts'
 
 type Reason = { Code: string; Item?: unknown }
 type Transaction = { TransactItems: unknown[]; ClientRequestToken: string }
@@ -11,17 +12,31 @@ type Transaction = { TransactItems: unknown[]; ClientRequestToken: string }
 const keyed = (count: number) => Array.from({ length: count }, (_, n) => followUp({ key: `mail-${n}` }))
 const reasonsOf = (error: unknown) => (error as { CancellationReasons: Reason[] }).CancellationReasons
 
-/** Passes each transaction to `transact` after 40 ms, and answers other requests after 5 ms. Returns when each began. */
-function onTransaction(site: CommitSite, transact: (apply: () => unknown, input: Transaction) => Promise<unknown>) {
+/**
+ * Passes each transaction to `transact` after 40 ms, and answers other requests after 5 ms. Returns when each
+ * transaction began. `onRead` is called for each transactional read, and may throw.
+ */
+function onTransaction(
+  site: CommitSite,
+  transact: (apply: () => unknown, input: Transaction) => Promise<unknown>,
+  onRead = () => {},
+) {
   const times: number[] = []
   site.wire.takeOver(async ({ clock }, { op, input, apply }) => {
     const isTransaction = op === 'TransactWriteItems'
     if (isTransaction) times.push(clock.now())
     await clock.sleep(isTransaction ? 40 : 5)
+    if (op === 'TransactGetItems') onRead()
     return (isTransaction ? transact(apply, input as Transaction) : apply()) as never
   })
   return times
 }
+
+function denyRead(): never {
+  throw refusal('denied', 'dynamo')
+}
+
+const TEN_SECONDS = { functionMs: 10_000, leaseSeconds: 10, onceLease: () => ({ leaseSeconds: 10 }) }
 
 /** Cancels a transaction as `apply` does, with the reasons that `change` returns. */
 const withReasons = (change: (reasons: Reason[]) => Reason[]) => async (apply: () => unknown) => {
@@ -32,30 +47,70 @@ const withReasons = (change: (reasons: Reason[]) => Reason[]) => async (apply: (
   }
 }
 
+const all = (reasons: Reason[]) => reasons
 const onlyFirst = (reasons: Reason[]) => {
   const first = reasons.findIndex(({ Code }) => Code !== 'None')
   return reasons.map((reason, n) => (n === first ? reason : { Code: 'None' }))
 }
 
 describe.for(COMMITTERS)('a commit in %s', (runner) => {
-  it.for([
-    ['all failed conditions', (reasons: Reason[]) => reasons, 2],
-    ['one failed condition at a time', onlyFirst, 91],
-  ] as const)(
-    'finishes a page of 90 duplicates in ten seconds if DynamoDB reports %s',
-    async ([, report, requests]) => {
-      const events = keyed(90)
-      const tenSeconds = { functionMs: 10_000, leaseSeconds: 10, onceLease: () => ({ leaseSeconds: 9 }) }
-      const site = openCommitSite(runner, ({ commit }) => commit([increment('count')], { events, next: 2 }), tenSeconds)
-      await site.produce(events)
-      const times = onTransaction(site, withReasons(report))
+  describe.for([
+    ['duplicates', { events: keyed(90) }],
+    ['cancels that come too late', { cancels: keyed(90).map(({ source, key = '' }) => ({ source, key })) }],
+  ] as const)('finishes a page of 90 %s in ten seconds', ([, options]) => {
+    it.for([
+      { if: 'DynamoDB reports all failed conditions', report: all, workMs: 8500, requests: 2, reads: 0 },
+      { if: 'it reports one at a time', report: onlyFirst, workMs: 8500, requests: 3, reads: 1 },
+      { if: 'it reports one at a time, and denies reads', report: onlyFirst, workMs: 0, requests: 91, reads: 88 },
+    ])('if $if', async ({ report, workMs, requests, reads }) => {
+      const handle = async ({ commit }: Turn) => {
+        await new Promise<void>((resolve) => site.scheduler.in(workMs, resolve))
+        await commit([increment('count')], { ...options, next: 2 })
+      }
+      const site: CommitSite = openCommitSite(runner, handle, TEN_SECONDS)
+      await site.produce(keyed(90))
+      const onRead = vi.fn(reads > 1 ? denyRead : () => {})
+      const times = onTransaction(site, withReasons(report), onRead)
 
       expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
       expect(site.runs).toEqual([{ attempt: 1 }, { attempt: 1, cursor: 2 }])
       expect(site.effects).toEqual(['count'])
+      // The last page has a transaction too.
       expect(times.length).toEqual(requests + 1)
-    },
-  )
+      expect(onRead).toHaveBeenCalledTimes(reads)
+    })
+  })
+
+  it.for([
+    ['writes the new events', 1, { state: 'handled', written: 6 }],
+    ['finds a key with other data', 2, { state: 'dead', written: 4 }],
+  ] as const)('%s among duplicates that are reported one at a time', async ([, data, { state, written }]) => {
+    const events = keyed(6)
+    const site = openCommitSite(runner, ({ commit }) => commit([increment('count')], { events, next: 2 }))
+    await site.produce([...events.slice(0, 3), followUp({ key: 'mail-4', data })])
+    onTransaction(site, withReasons(onlyFirst))
+
+    expect(await site.play()).toEqual({ state, hasNextRun: true, violations: [] })
+    expect(site.runs[0]?.code).toEqual(state === 'dead' ? 'EVENT_CONFLICT' : undefined)
+    expect(site.outbox.items().filter(({ type }) => type?.S === 'sent').length).toEqual(written)
+  })
+
+  it('reads no rows if it finds one duplicate, and then loses a sequence number', async () => {
+    const events = [...keyed(2), followUp({ group: 'list' })]
+    const site = openCommitSite(runner, ({ commit }) => commit([], { events }))
+    await site.produce(keyed(1))
+    const onRead = vi.fn()
+    const transact = async (apply: () => unknown, { TransactItems }: Transaction) => {
+      const { Put } = TransactItems[2] as { Put: { Item: Record<string, never> } }
+      if (times.length === 2) site.outbox.put({ ...Put.Item, id: { S: 'of another producer' } })
+      return apply()
+    }
+    const times = onTransaction(site, transact, onRead)
+
+    expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
+    expect(times.length).toEqual(3)
+    expect(onRead).not.toHaveBeenCalled()
+  })
 
   it.for([
     ['in time', false],
@@ -139,10 +194,11 @@ it('stops sending a commit after two minutes, although each request finds a new 
   const site = openCommitSite('Lambda consumer', ({ commit }) => commit([], { events }), { functionMs: 900_000 })
   await site.produce(events)
   const slowly = withReasons(onlyFirst)
-  const times = onTransaction(site, async (apply) => {
+  const transact = async (apply: () => unknown) => {
     await new Promise<void>((resolve) => site.scheduler.in(3960, resolve))
     return slowly(apply)
-  })
+  }
+  const times = onTransaction(site, transact, denyRead)
 
   site.write('g')
   await site.until(() => site.runs[0]?.code !== undefined, 600_000)
