@@ -75,7 +75,8 @@ export function explainProfile(
 
   if (source !== undefined)
     return `Profile ${selected} needs the \`source_profile\` ${shellQuote(source)}, which does not exist or has no credentials. Add credentials to it, or name another profile. ${list}`
-  return named && `There is no profile ${selected} with credentials. ${list}`
+  if (named === undefined) return undefined
+  return `There is no profile ${selected} with credentials. ${list} If it is listed, sign in with it or add credentials to it.`
 }
 
 function outcomeOf({ exitCode, signalCode }: ChildProcess): string {

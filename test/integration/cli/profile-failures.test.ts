@@ -96,6 +96,12 @@ it('the CLI advises signing in if there is no profile at all, and names an unkno
   expect((await runCommand(LIST)).err).toContain('There is no profile amdin')
 })
 
+it('the CLI advises signing in with a profile that has only a Region', async () => {
+  await openProfiles('[profile admin]\nregion = eu-west-1')
+  vi.stubEnv('AWS_PROFILE', 'admin')
+  expect((await runCommand(LIST)).err).toMatch(/no profile admin with credentials.* sign in with it/)
+})
+
 it.each([
   ['a failing process', DIRECT],
   ['a missing source', viaBase('')],
