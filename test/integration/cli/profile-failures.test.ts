@@ -32,6 +32,8 @@ async function openProfiles(config: string, program = FAILS) {
     const form = new URLSearchParams(await text(request))
     signers.push(/Credential=(\w+)/.exec(String(request.headers.authorization))?.[1] ?? '')
     if (form.get('Action') !== 'AssumeRole') return response.end('{"Items":[],"Count":0}')
+    if (form.get('RoleArn')?.endsWith('/denied'))
+      return response.writeHead(403).end('<ErrorResponse><Error><Code>AccessDenied</Code></Error></ErrorResponse>')
     if (form.has('SerialNumber') && form.get('TokenCode') !== '123456') return response.writeHead(403).end()
     return response.end(`<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>
       <SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
@@ -44,6 +46,7 @@ async function openProfiles(config: string, program = FAILS) {
     AWS_CONFIG_FILE: join(folder, 'config'),
     AWS_SHARED_CREDENTIALS_FILE: join(folder, 'none'),
     AWS_REGION: 'eu-west-1',
+    HOME: folder,
     AWS_EC2_METADATA_DISABLED: 'true',
   }
   onTestFinished(() => void vi.unstubAllEnvs())
@@ -70,6 +73,7 @@ describe.each(['--profile', 'AWS_PROFILE', 'the default profile'])('with %s', (w
     ['a source whose process fails', viaBase(BASE), FAILS, 'of profile base failed with exit status 3.'],
     ['a missing program', DIRECT.replace('$LOGIN', './no-SECRET'), '', 'exit status 127 (command not found)'],
     ['a process that prints no JSON', DIRECT, `console.log('SECRET')`, 'printed invalid or expired credentials'],
+    ['a killed process', '[profile admin]\ncredential_process = kill $$', '', 'was ended by SIGTERM'],
     ['a missing source', viaBase(''), '', `Profile ${name} needs the \`source_profile\` base, which does not exist`],
     ['a source without credentials', viaBase('[profile base]\nregion = eu-west-1'), '', '`source_profile` base,'],
     ["the source's source", viaBase(`[profile base]\n${ROLE}\nsource_profile = root`), '', '`source_profile` root,'],
@@ -102,6 +106,18 @@ it('the CLI advises signing in with a profile that has only a Region', async () 
   expect((await runCommand(LIST)).err).toMatch(/no profile admin with credentials.* sign in with it/)
 })
 
+it('the CLI does not blame a working process if STS denies the role', async () => {
+  await openProfiles(viaBase(BASE).replace('role/admin', 'role/denied'), PRINTS_KEYS)
+  const { code, err } = await runCommand([...LIST, '--profile', 'admin'])
+  expect({ code, err }).toEqual({ code: EXIT.refused, err: expect.stringContaining('A permission is missing') })
+})
+
+it('the CLI advises signing in if the source profile has no SSO session', async () => {
+  const sso = 'sso_start_url = http://127.0.0.1/start\nsso_region = eu-west-1\nsso_account_id = 1\nsso_role_name = r'
+  await openProfiles(viaBase(`[profile base]\n${sso}`))
+  expect((await runCommand([...LIST, '--profile', 'admin'])).err).toContain('`aws sso login`')
+})
+
 it.each([
   ['a failing process', DIRECT],
   ['a missing source', viaBase('')],
@@ -111,7 +127,10 @@ it.each([
   expect(classifyError(error, 0).kind).toBe('unavailable')
 })
 
-it("a failed renewal of a role's credentials does not print the process's command or output", async () => {
+it.each([
+  ['fails', FAILS, 'a `credential_process` has failed'],
+  ['prints no JSON', `console.log('SECRET')`, 'invalid JSON'],
+])('a renewal whose process %s warns without its command or output', async (_, program, warning) => {
   const { setProgram } = await openProfiles(viaBase(BASE), PRINTS_KEYS)
   const printed: string[] = []
   const err = (line: string) => void printed.push(line)
@@ -120,14 +139,14 @@ it("a failed renewal of a role's credentials does not print the process's comman
   await credentials()
   expect(printed).toEqual([])
 
-  setProgram(FAILS)
+  setProgram(program)
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_590_000 })
   onTestFinished(() => {
     vi.useRealTimers()
     spy.mockRestore()
   })
   expect((await credentials()).accessKeyId).toBe('ROLE')
-  expect(printed).toEqual([expect.stringContaining('a `credential_process` has failed')])
+  expect(printed).toEqual([expect.stringContaining(warning)])
   expect(printed.join()).not.toMatch(/SECRET|login/)
 })
 

@@ -1,4 +1,4 @@
-import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { DeleteItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -81,11 +81,27 @@ it('a name stays text', async () => {
   expect(out).not.toContain('\u202e')
 })
 
-it('`show` names the timer of a dead letter whose outbox row has expired', async () => {
-  const shop = await openShop()
-  const id = await shop.write({ timer: 'unpaid/18', key: 'k', deliverAt: Date.now() - 1000 })
-  await shop.run()
-  const Key = itemKey(rowKey({ source: 'shop', key: 'k' }))
-  await engine.client.send(new DeleteItemCommand({ TableName: shop.tableName, Key }))
-  expect(await shop.type('show', id)).toMatch(/^state +no row found[\s\S]*^timer +unpaid\/18$/m)
+describe('a dead timer whose outbox row has expired', () => {
+  async function openDeadTimer() {
+    const shop = await openShop()
+    const id = await shop.write({ timer: 'unpaid/18', key: 'k', deliverAt: Date.now() - 1000 })
+    await shop.run()
+    const Key = itemKey(rowKey({ source: 'shop', key: 'k' }))
+    await engine.client.send(new DeleteItemCommand({ TableName: shop.tableName, Key }))
+    return { shop, id }
+  }
+
+  it('is named by `show`', async () => {
+    const { shop, id } = await openDeadTimer()
+    expect(await shop.type('show', id)).toMatch(/^state +no row found[\s\S]*^timer +unpaid\/18$/m)
+  })
+
+  it('is still shown if its stored message is damaged', async () => {
+    const { shop } = await openDeadTimer()
+    const TableName = shop.system.consumers[0]?.ledgerTable
+    const { Items = [] } = await engine.client.send(new ScanCommand({ TableName }))
+    const part = Items.find(({ data }) => data !== undefined)
+    await engine.client.send(new PutItemCommand({ TableName, Item: { ...part, data: { B: Buffer.from('damaged') } } }))
+    expect(await shop.type('show', 'shop', 'k')).toMatch(/^handler +shop\/pay\n +status +dead/m)
+  })
 })

@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { chmodSync, mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, inject, it, onTestFinished } from 'vitest'
 import { waitFor } from '../../../src/testing/wait.ts'
 
 const source = (path: string): string => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url))
@@ -31,4 +32,16 @@ it('`dev` warns once about unreadable folders, and keeps watching the others', a
     () => printed.includes('reload\n') || child.exitCode !== null || writeFileSync(join(cwd, 'shop.ts'), ''),
   )
   expect(printed).toMatch(/^(dev: some files cannot be watched\. .*(pgdata|redis).*\n)?(reload\n)+$/)
+})
+
+it('a stopped watcher polls no added file, so the process can exit', async () => {
+  const cwd = mkdtempSync(join(inject('testFiles'), 'watched-'))
+  const code = `
+import { watchSources } from ${source('console/dev/watch-sources.ts')}
+const watcher = watchSources(process.cwd(), { sleep: async () => {} }, console.log, console.log)
+watcher.add(${JSON.stringify(`${cwd}-outside.ts`)})
+await watcher.stop()`
+  const child = spawn(process.execPath, ['--input-type=module', '-e', code], { cwd })
+  onTestFinished(() => void child.kill())
+  expect(await once(child, 'exit')).toEqual([0, null])
 })
