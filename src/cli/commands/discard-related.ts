@@ -145,7 +145,7 @@ function describeStop(
   selected: string | undefined,
 ): Block {
   const { summary, work, events, handled } = result
-  const { missing } = summary
+  const { missing, warnings = [] } = summary
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const rows = summary.rows - precautions
   const would = isDone ? '' : 'would be '
@@ -171,6 +171,7 @@ function describeStop(
     ],
     isDone &&
       rows > 0 &&
+      warnings.length === 0 &&
       'Their messages leave the queue without a run when they are next received. During a pause, they stay. Until they have left, `status` counts them, and new events under their rate limit can wait behind them.',
     isDone &&
       running > 0 &&
@@ -182,7 +183,7 @@ function describeStop(
     withoutHandler !== undefined &&
       `! ${pluralize(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message. Then resume it.`,
     notChecked(summary),
-    problems.map((problem) => `! ${problem}`),
+    [...warnings, ...problems].map((text) => `! ${text}`),
     missing && ['Not found:', idLines(missing)],
     !isDone && summary.rows > 0 && addYes(),
   ]

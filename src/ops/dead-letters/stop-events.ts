@@ -74,6 +74,7 @@ function summarize(run: StopRun, last: StopPass, leftover: number): StopFanOutRe
       leftover: leftover || undefined,
       withoutHandler: run.withoutHandler.size || undefined,
       problems: undefinedIfEmpty(problems),
+      warnings: undefinedIfEmpty(run.unstopped.warnings(undefined)),
       unchecked: undefinedIfEmpty(run.unchecked),
     }),
     ...(run.signal?.aborted && { aborted: true }),

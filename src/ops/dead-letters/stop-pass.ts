@@ -4,6 +4,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { isGivenUp, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { stateNameOfRow } from '../planned-waits.ts'
@@ -12,6 +13,7 @@ import type { HistoryEntry } from '../row-summary.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { rowItem } from '../stored-messages/dead-item.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
+import { storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { createTally, type Tally } from '../tally.ts'
 import type { SkippedChecks } from '../unchecked.ts'
@@ -21,6 +23,7 @@ import { hidesHandlers, uncertaintyText } from '../wiring/uncertainty.ts'
 import { createTurnResetter, type TurnResetter } from './reset-turns.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 import { createStopCounter, type StopCounter } from './stop-summary.ts'
+import { trackUnstoppedHandlers, type UnstoppedHandlers } from './unstopped-handlers.ts'
 
 /** Named after its flag of `discard`. `related` also stops the follow-up events, and `unfinished` leaves them alone. */
 export type StopScope = 'related' | 'unfinished'
@@ -47,6 +50,7 @@ export type StopRun = StopRequest & {
   readonly counter: StopCounter
   readonly turns: TurnResetter
   readonly unchecked: SkippedChecks
+  readonly unstopped: UnstoppedHandlers
   /** The ids of the named events that a selected handler has run to the end. */
   readonly handled: Set<string>
   /** The ids of unfinished events for whose type no handler is known. */
@@ -88,6 +92,7 @@ export async function beginStop(named: readonly FoundEvent[], request: StopReque
     counter: createStopCounter(roots),
     turns: createTurnResetter(),
     unchecked: new Set(denied.map(deniedText)),
+    unstopped: trackUnstoppedHandlers(),
     handled: new Set(),
     withoutHandler: new Set(),
     settled: new Set(),
@@ -184,7 +189,7 @@ function findUnfinished(run: StopRun, event: StoredEvent): StopPlan['rows'] {
 }
 
 function countDiscarded(
-  { counter, dryRun, handler }: StopRun,
+  { system, counter, unstopped, dryRun, handler }: StopRun,
   events: readonly StoredEvent[],
   planned: StopPlan['rows'],
   closings: readonly Closing[],
@@ -194,6 +199,8 @@ function countDiscarded(
   for (const { last } of closings.filter(({ isClosed }) => isClosed)) {
     const isPrecaution = last.row === undefined && precautions.has(entryKey(last))
     counter.add({ id: last.id, handler: last.name, state: stateName(last), type: types.get(last.id), isPrecaution })
+    // Any other selection that includes `<consumer>/-` also closes the rows of that consumer's handlers.
+    if (handler !== undefined && isConsumerWide(handler)) unstopped.add(storedLetter(system, last).item)
   }
 
   // A real run counts dead outbox rows when it discards them, after the pass.

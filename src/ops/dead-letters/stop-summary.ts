@@ -13,6 +13,8 @@ export type DiscardRelatedSummary = WithSkippedChecks & {
   readonly stopped: boolean
   /** Why `stopped` is false, and what to do about it. */
   readonly problems?: readonly string[]
+  /** Set if `handler` is `<consumer>/-`, and that consumer's handlers can still run an event. Says how to stop them. */
+  readonly warnings?: readonly string[]
   /** The number of direct and indirect follow-up events found so far. */
   readonly effects: number
   /** The number of ledger rows discarded, or to be discarded in a dry run. There is one row per event and handler. */

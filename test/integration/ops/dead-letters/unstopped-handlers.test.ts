@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type ConsoleOptions, createConsoleApp } from '../../../../src/console/app.ts'
 import { on } from '../../../../src/consumer/index.ts'
-import { discard, forget, redrive } from '../../../../src/ops/index.ts'
+import { discard, discardRelated, forget, redrive } from '../../../../src/ops/index.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { asks, followedBy } from '../../../support/faults/wire.ts'
 import { startDynamo } from '../../../support/services/dynamo.ts'
@@ -86,6 +86,38 @@ describe('discarding a dead letter of `<consumer>/-`', () => {
   })
 })
 
+describe('`discardRelated` of a dead letter of `<consumer>/-`', () => {
+  it.each(['queued', 'retrying'])('warns if only that name is selected, and the event is %s', async (state) => {
+    const { shop, id, sendAgain } = await deployHandlerLate()
+    await sendAgain()
+    if (state === 'retrying') await shop.run()
+
+    for (const dryRun of [true, false])
+      expect(await discardRelated(shop.system, { id }, { ...WHY, handler: 'c/-', dryRun })).toMatchObject({
+        stopped: true,
+        warnings: [expect.stringContaining(ADVICE)],
+      })
+    shop.fix()
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it.each([
+    ['it was not redriven', false, { handler: 'c/-' }],
+    ['its consumer is selected', true, { handler: 'c' }],
+    ['all handlers are selected', true, {}],
+  ])('does not warn if %s', async (_, isRedriven, selection) => {
+    const { shop, id, sendAgain } = await deployHandlerLate()
+    if (isRedriven) await sendAgain()
+    await shop.run()
+    for (const dryRun of [true, false])
+      expect(await discardRelated(shop.system, { id }, { ...WHY, ...selection, dryRun })).not.toHaveProperty('warnings')
+    shop.fix()
+    await shop.run(HOUR)
+    expect(shop.done).toEqual([])
+  })
+})
+
 describe.each(['discarded', 'not discarded'])('`forget` of a redriven dead letter of `<consumer>/-`, %s,', (state) => {
   async function queueAgain() {
     const { shop, id, select, sendAgain } = await deployHandlerLate()
@@ -128,7 +160,11 @@ it("discarding a handler's own redriven dead letter stops it, and does not warn"
   expect(shop.done).toEqual([])
 })
 
-it.each(['queued', 'retrying'])("the command's advice stops only that consumer, if the event is %s", async (state) => {
+it.each([
+  ['discard', 'queued'],
+  ['discard', 'retrying'],
+  ['discard --unfinished --handler c/-', 'queued'],
+])('the advice of `%s` stops only that consumer, if the event is %s', async (command, state) => {
   const engine = await startDynamo()
   onTestFinished(engine.stop)
   const done: string[] = []
@@ -157,8 +193,9 @@ it.each(['queued', 'retrying'])("the command's advice stops only that consumer, 
   await type(`redrive ${id}`)
   if (state === 'retrying') await world.run()
 
-  const output = await type(`discard ${id}`)
-  expect(output).toMatch(new RegExp(`discarded\\..*! The handlers of c can still run 1 event.*${ADVICE}.*exit 0$`))
+  const output = await type(`${command} ${id}`)
+  expect(output).not.toContain('without a run')
+  expect(output).toMatch(new RegExp(`discarded[.,].*! The handlers of c can still run 1 event.*${ADVICE}.*exit 0$`))
   expect(await type(`${ADVICE.replaceAll('`', '')} ${id}`)).toMatch(/exit 0$/)
   isDown = false
   await world.run(HOUR)
