@@ -57,7 +57,8 @@ export async function visitCopies(visit: Visit, copies: readonly DlqCopy[], remo
 
   visit.taken.noteReceived(copies.map(({ message }) => message))
   // Find these before any copy is added to `taken`. No copy can be the return of another one in the same batch.
-  const returned = copies.filter((copy) => visit.taken.hasReturned(copy.message) || action.diedAgain(copy))
+  const hasReturned = (copy: DlqCopy): boolean => visit.taken.hasReturned(copy.message) || action.diedAgain(copy)
+  const returned = run.action === 'redrive' ? copies.filter(hasReturned) : []
   const targets: LetterTarget[] = []
   for (const copy of copies) targets.push(...takeTargets(visit, copy, returned.includes(copy)))
   const unreported = await resolveTargets(run, action, targets)

@@ -5,7 +5,7 @@ import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { hasLetter, isDead, isDone, stateOf } from '../../ledger/format/state.ts'
 import { addLetter } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
-import { readByIdAndSource } from '../store/read-event.ts'
+import { readByIdAndSource, readFromAllLedgers } from '../store/read-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
@@ -47,7 +47,7 @@ export async function classifyCopy(
   const ledgerEntries = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
   // `attempts` is set only if a consumer sent the message to the DLQ, and not if SQS moved it there.
   const own = attempts === undefined ? undefined : ledgerEntries[0]
-  const isResolved = forgotten || (own?.row !== undefined && isOutdated(message, round, own.row))
+  const isResolved = forgotten || (own?.row !== undefined && (await isStale(system, message, round, own.row)))
   const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
 
   if (own !== undefined && own.parts > 0 && !isResolved) {
@@ -85,15 +85,29 @@ export async function classifyCopy(
   return { kind: isResolved ? 'resolved' : 'only', message, letter, items, ledgerEntries }
 }
 
+const SQS_MESSAGE_ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/
+
+/**
+ * A redrive closes the row of an event whose id comes from SQS, and deletes its stored message. If SQS moves the
+ * redriven message back, that message may be all that is left of the event. So the event's new id decides, which has
+ * this message's id in place of the old one.
+ */
+async function isStale(system: CheckedSystem, message: Message, round: number, row: LedgerRow): Promise<boolean> {
+  const hasNewId = stateOf(row) === 'moved' && row.movedTo === undefined
+  if (!wasMovedBySqs(message) || !hasNewId) return isOutdated(round, row)
+
+  const newId = row.id.replace(SQS_MESSAGE_ID, message.MessageId ?? '')
+  const { ledgerEntries, forgotten } = await readFromAllLedgers(system, newId)
+  const newRow = ledgerEntries.find(({ name }) => name === row.name)?.row
+  return forgotten || isDone(newRow) || hasLetter(newRow)
+}
+
 /**
  * Whether a DLQ message is stale, because its event was finished or redriven since. The ledger row counts redrives in
  * `row.round`. A DLQ message carries the value for the next redrive, so it is current if its `round` is `row.round +
  * 1`.
  */
-function isOutdated(message: Message, round: number, row: LedgerRow): boolean {
-  // A redrive closes the row of an event whose id comes from SQS, and deletes its stored message. If SQS moves the
-  // redriven message back, that message is all that is left of the event.
-  if (wasMovedBySqs(message) && stateOf(row) === 'moved' && row.movedTo === undefined) return false
+function isOutdated(round: number, row: LedgerRow): boolean {
   if (isDone(row)) return true
   // An outdated round is not enough. SQS itself may have moved a redriven message to the DLQ during its retries. The
   // ledger then has no copy of that message, so it must not be treated as stale.

@@ -1,18 +1,26 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { redriveMessages } from '../../../../src/deprecated/ops.ts'
-import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
-import { asks, followedBy, precededBy } from '../../../support/faults/wire.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { discard, discardRelated, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
+import {
+  ANN,
+  entriesRefused,
+  HOUR,
+  MINUTE,
+  openWiredShop,
+  WHY,
+  type WiredShop,
+} from '../../../support/setups/wired-shop.ts'
 
 const ALL = { select: { all: true } } as const
 const BODIES = { 'one body': () => 'ping', 'different bodies': (n: number) => `ping ${n}` }
 const CLOCKS = { right: 0, 'an hour ahead': HOUR, 'an hour behind': -HOUR }
 
 /** A consumer of foreign messages, whose ids come from SQS. */
-const open = (fifo = false) =>
+const open = (fifo = false, prefix = '') =>
   openWiredShop({
     fifo,
-    decode: (data, { messageId }) => ({ id: messageId, source: 'csv', type: 'order.placed', data }),
+    decode: (data, { messageId }) => ({ id: prefix + messageId, source: 'csv', type: 'order.placed', data }),
   })
 
 function send(shop: WiredShop, count: number, bodyOf: (n: number) => string): void {
@@ -133,6 +141,40 @@ it('takes all equal messages that another program has put into the DLQ, although
   expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 25, left: 0 })
 })
 
+describe('ten moved messages and 15 later ones with the same body, which only the DLQ has,', () => {
+  function mix(): WiredShop {
+    const shop = open()
+    send(shop, 10, () => 'ping')
+    letSqsMove(shop)
+    shop.skip(MINUTE)
+    for (let n = 0; n < 15; n += 1) shop.deadLetters.accept({ MessageBody: 'ping' })
+    shop.skip(MINUTE)
+    return shop
+  }
+
+  it('are all taken by one discard', async () => {
+    expect(await discard(mix().system, { ...WHY, ...ALL })).toMatchObject({ done: 25, left: 0 })
+  })
+
+  it('are all taken by two redrives', async () => {
+    const { system } = mix()
+    expect(await redrive(system, { ...ANN, ...ALL })).toMatchObject({ done: 10, left: 15 })
+    expect(await redrive(system, { ...ANN, ...ALL })).toMatchObject({ done: 15, left: 0 })
+  })
+})
+
+it('sends one more message for each lost response, if SQS moves every message back', async () => {
+  const shop = open()
+  shop.send('ping')
+  letSqsMove(shop)
+  whileReading(shop, () => letSqsMove(shop))
+  // The first try arrives, and the SDK retries it.
+  for (const _ of [1, 2]) shop.operator.once(asks('SendMessageBatch'), (send) => send().then(send))
+
+  expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 3, left: 3 })
+  expect(sentBy(shop)).toBe(3)
+})
+
 it('does not send a message again that comes back because `decode` now throws', async () => {
   const shop = open()
   shop.send('ping')
@@ -165,4 +207,82 @@ describe.each([false, true])('a dead letter that SQS moves back during its redri
     expect(shop.done).toHaveLength(1)
     expect(await shop.listed()).toEqual([])
   })
+})
+
+describe.each(['', 'row-'])(
+  'a redriven message whose id is "%s" and that of SQS, and which SQS moves back,',
+  (prefix) => {
+    /** The handler runs it once under its new `id`. The message stays in the queue. */
+    async function runAgain({ maxAttempts = 5, isFixed = false } = {}) {
+      const shop = open(false, prefix)
+      shop.send('ping')
+      await shop.run(MINUTE)
+      await redrive(shop.system, { ...ANN, ...ALL })
+
+      let id = ''
+      shop.deploy({ handler: { maxAttempts } })
+      shop.handle = ({ event }) => {
+        id = prefix === '' ? event.id : `csv/${event.id}`
+        if (!isFixed) throw new Error('down')
+      }
+      const deleting = vi.spyOn(shop.queue, 'delete').mockReturnValueOnce('expired')
+      await shop.deliver()
+      deleting.mockRestore()
+      return { shop, id }
+    }
+
+    function moveBack(shop: WiredShop): void {
+      shop.skip(HOUR)
+      letSqsMove(shop)
+      shop.fix()
+    }
+
+    async function countHandledAfterRedrive(shop: WiredShop): Promise<number> {
+      moveBack(shop)
+      expect(shop.deadLetters.depth().visible).toBeGreaterThan(0)
+      await redrive(shop.system, { ...ANN, ...ALL })
+      await shop.run(HOUR)
+      expect(shop.deadLetters.depth().visible).toBe(0)
+      return shop.done.length
+    }
+
+    it.each([
+      ['was being retried', {}],
+      ['was already handled', { isFixed: true }],
+      ['is also stored as a dead letter', { maxAttempts: 1 }],
+    ])('is handled once if it %s', async (_, outcome) => {
+      const { shop } = await runAgain(outcome)
+      expect(await countHandledAfterRedrive(shop)).toBe(1)
+    })
+
+    it('does not run if it was discarded under its new id', async () => {
+      const { shop, id } = await runAgain()
+      await discardRelated(shop.system, { id }, WHY)
+      expect(await countHandledAfterRedrive(shop)).toBe(0)
+    })
+
+    it('is deleted by `forget` of its new id', async () => {
+      const { shop, id } = await runAgain()
+      moveBack(shop)
+      await forget(shop.system, { id }, { ...ANN, undelivered: true })
+      expect(shop.search('ping')).toEqual([])
+    })
+
+    it('stays in the DLQ if the ledger cannot be read under its new id', async () => {
+      const { shop, id } = await runAgain()
+      moveBack(shop)
+      shop.operator.once(asks('Query', id), refused())
+      await expect(redrive(shop.system, { ...ANN, ...ALL })).rejects.toThrow()
+      expect(await countHandledAfterRedrive(shop)).toBe(1)
+    })
+  },
+)
+
+it('clears the copy of a redriven message whose id comes from SQS, if it could not be deleted at first', async () => {
+  const shop = open()
+  shop.send('ping')
+  await shop.run(MINUTE)
+  shop.operator.once(asks('DeleteMessageBatch'), entriesRefused)
+  await redrive(shop.system, { ...ANN, ...ALL })
+  expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 0, cleared: 1 })
 })
