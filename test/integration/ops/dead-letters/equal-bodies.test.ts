@@ -61,8 +61,9 @@ const queuesOf = ({ system, queue, deadLetters }: WiredShop) => ({
 
 describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
   describe.each(Object.entries(CLOCKS))("are redriven once, if the operator's clock is %s", (_, offset) => {
-    it('and 40 dead letters fail again', async () => {
-      const shop = open()
+    // With a prefix, the id of a new failure is not that of the sent message, so only its time can tell.
+    it.each(['', 'row-'])('and 40 dead letters fail again (prefix of their ids: "%s")', async (prefix) => {
+      const shop = open(false, prefix)
       send(shop, 40, bodyOf)
       await shop.run(MINUTE)
       whileReading(shop, shop.run)
@@ -142,8 +143,7 @@ it('takes all equal messages that another program has put into the DLQ, although
 })
 
 describe('ten moved messages and 15 later ones with the same body, which only the DLQ has,', () => {
-  function mix(): WiredShop {
-    const shop = open()
+  function mix(shop = open()): WiredShop {
     send(shop, 10, () => 'ping')
     letSqsMove(shop)
     shop.skip(MINUTE)
@@ -154,6 +154,12 @@ describe('ten moved messages and 15 later ones with the same body, which only th
 
   it('are all taken by one discard', async () => {
     expect(await discard(mix().system, { ...WHY, ...ALL })).toMatchObject({ done: 25, left: 0 })
+  })
+
+  it('are all taken by one redrive, if an earlier batch has shown the time of SQS', async () => {
+    const shop = open()
+    for (let n = 0; n < 10; n += 1) shop.deadLetters.accept({ MessageBody: 'pong' })
+    expect(await redrive(mix(shop).system, { ...ANN, ...ALL })).toMatchObject({ done: 35, left: 0 })
   })
 
   it('are all taken by two redrives', async () => {
@@ -285,4 +291,38 @@ it('clears the copy of a redriven message whose id comes from SQS, if it could n
   shop.operator.once(asks('DeleteMessageBatch'), entriesRefused)
   await redrive(shop.system, { ...ANN, ...ALL })
   expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 0, cleared: 1 })
+})
+
+describe('a redriven event that SQS moves back is cleared, and not sent,', () => {
+  async function redriveOne() {
+    const shop = openWiredShop()
+    const select = { ids: await shop.order([1]) }
+    await redrive(shop.system, { ...ANN, select })
+    return { shop, select }
+  }
+
+  it('if it was discarded in the queue', async () => {
+    const { shop, select } = await redriveOne()
+    await discard(shop.system, { ...WHY, select })
+    letSqsMove(shop)
+    expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 0, cleared: 1 })
+  })
+
+  it('if it has since been sent to a renamed handler', async () => {
+    const { shop } = await redriveOne()
+    letSqsMove(shop)
+    shop.deploy({ names: ['charge'] })
+    shop.operator.once(asks('DeleteMessageBatch'), entriesRefused)
+    const renaming = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
+    await redrive(shop.system, renaming)
+    expect(await redrive(shop.system, renaming)).toMatchObject({ done: 0, cleared: 1 })
+  })
+})
+
+it('the deprecated `redriveMessages` takes equal copies once each, although they fail again', async () => {
+  const shop = open()
+  send(shop, 25, () => 'ping')
+  await shop.run(MINUTE)
+  whileReading(shop, shop.run)
+  expect(await redriveMessages(queuesOf(shop), () => true)).toEqual({ redriven: 25, failed: 0, left: 25 })
 })

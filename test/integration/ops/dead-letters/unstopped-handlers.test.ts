@@ -3,17 +3,17 @@ import { type ConsoleOptions, createConsoleApp } from '../../../../src/console/a
 import { on } from '../../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, redrive } from '../../../../src/ops/index.ts'
 import { runCommand } from '../../../support/command-line.ts'
-import { asks, followedBy } from '../../../support/faults/wire.ts'
+import { asks, followedBy, precededBy } from '../../../support/faults/wire.ts'
 import { startDynamo } from '../../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, HOUR, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const ADVICE = '`discard --unfinished --handler c`'
 const OTHER = on('other', 'other', () => {})
 
 /** An event becomes a dead letter of `c/-`. Then the handler `pay` is deployed. */
-async function deployHandlerLate() {
-  const shop = openWiredShop()
+async function deployHandlerLate(withoutLetters = false) {
+  const shop = openWiredShop({ withoutLetters })
   shop.deploy({ handlers: [OTHER] })
   const [id] = await shop.order([1])
   await shop.run(HOUR)
@@ -53,6 +53,21 @@ describe('discarding a dead letter of `<consumer>/-`', () => {
     const { shop, select, sendAgain } = await deployHandlerLate()
     shop.operator.once(asks('Query'), followedBy(sendAgain))
     expect((await discard(shop.system, { ...WHY, select })).warnings).toEqual([expect.stringContaining(ADVICE)])
+  })
+
+  it('warns if only the DLQ has its message, and the redrive could not delete that', async () => {
+    const { shop, select } = await deployHandlerLate(true)
+    shop.operator.once(asks('DeleteMessageBatch'), entriesRefused)
+    await redrive(shop.system, { ...ANN, select })
+    expect((await discard(shop.system, { ...WHY, select })).warnings).toEqual([expect.stringContaining(ADVICE)])
+  })
+
+  it('does not warn if it is left, because someone redrives it just before the write', async () => {
+    const { shop, sendAgain } = await deployHandlerLate()
+    shop.operator.once(asks('TransactWriteItems'), precededBy(sendAgain))
+    const summary = await discard(shop.system, { ...WHY, select: { all: true } })
+    expect(summary).toMatchObject({ done: 0, left: 1 })
+    expect(summary).not.toHaveProperty('warnings')
   })
 
   it('warns only if the selection includes the redriven event', async () => {
@@ -147,6 +162,23 @@ describe.each(['discarded', 'not discarded'])('`forget` of a redriven dead lette
     expect(shop.search('secret-1')).toEqual([])
   })
 })
+
+it.each(['redriven', 'discarded'])(
+  "`forget` promises no run of a handler's own dead letter, after an earlier one of `<consumer>/-` was %s",
+  async (state) => {
+    const { shop, id, select, sendAgain } = await deployHandlerLate()
+    if (state === 'redriven') await sendAgain()
+    else {
+      await discard(shop.system, { ...WHY, select })
+      shop.send(shop.outboxRows.items().find((item) => item['id']?.S === id)?.['body']?.S ?? '')
+    }
+    await shop.run(HOUR)
+    expect(await sendAgain()).toMatchObject({ counts: { 'c/pay': { dead: 1 } } })
+
+    const { remains } = await forget(shop.system, { id }, ANN)
+    expect(remains).toMatchObject([{ text: expect.stringContaining('without a run') }])
+  },
+)
 
 it("discarding a handler's own redriven dead letter stops it, and does not warn", async () => {
   const shop = openWiredShop()
