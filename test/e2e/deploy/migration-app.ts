@@ -14,7 +14,10 @@ const time: 'before' | 'after' = app.node.getContext('time')
 const [printed] = await readBlocks('docs/start/adopting.md#1-replace-the-call', time)
 if (printed?.kind !== 'file') throw new Error('The guide does not begin with the producer')
 const code = join(app.outdir, time)
-const contents = printed.text.replace("'orders'", 'process.env.TABLE')
+// The producer takes only named fields, and the test's orders also have `items`.
+const contents = printed.text
+  .replace("'orders'", 'process.env.TABLE')
+  .replaceAll('{ orderId, customerId }', '{ orderId, customerId, items }')
 await build({
   stdin: { contents, loader: 'ts', resolveDir: import.meta.dirname },
   outfile: join(code, 'index.js'),
