@@ -74,20 +74,22 @@ it("a rule in another stack gets a new type only from that stack, which the outb
 })
 
 type Place = 'outbox' | 'consumer' | 'third' | 'parent'
+type Layout = 'addConsumer' | 'consumer first' | 'consumer first, nested' | 'nested in the outbox' | 'both nested'
 
 /** Synthesizes an app whose operator's role is in `place`. */
-function grantIn(place: Place, layout: 'addConsumer' | 'consumer first' | 'nested in the outbox' | 'both nested') {
+function grantIn(place: Place, layout: Layout) {
   const app = createApp()
-  const parent = new Stack(app, 'Shop')
-  const home = layout === 'both nested' ? new NestedStack(parent, 'Events') : parent
+  const shop = new Stack(app, 'Shop')
+  const home = layout === 'both nested' ? new NestedStack(shop, 'Events') : shop
+  const parent = layout === 'consumer first, nested' ? new Stack(app, 'Finance') : shop
   const billing = layout.includes('nested') ? new NestedStack(parent, 'Billing') : new Stack(app, 'Billing')
   const outbox = new TransactionalOutbox(home, 'Outbox')
   const handler = someFunction(billing)
-  const consumer =
-    layout === 'consumer first'
-      ? new OutboxConsumer(billing, 'Consumer', { handler })
-      : outbox.addConsumer('Billing', { handler, emitsEvents: true })
-  if (layout === 'consumer first') outbox.addRoute({ source: 'shop', to: new SqsDestination(consumer.queue) })
+  const isFirst = layout.startsWith('consumer first')
+  const consumer = isFirst
+    ? new OutboxConsumer(billing, 'Consumer', { handler })
+    : outbox.addConsumer('Billing', { handler, emitsEvents: true })
+  if (isFirst) outbox.addRoute({ source: 'shop', to: new SqsDestination(consumer.queue) })
   const scope = { outbox: home, consumer: billing, third: new Stack(app, 'Operators'), parent }[place]
   const role = new Role(scope, 'OnCall', { assumedBy: new AccountRootPrincipal() })
   outbox.grantOperate(role)
@@ -98,6 +100,7 @@ function grantIn(place: Place, layout: 'addConsumer' | 'consumer first' | 'neste
 it.each([
   ['third', 'addConsumer'],
   ['third', 'consumer first'],
+  ['third', 'consumer first, nested'],
   ['parent', 'nested in the outbox'],
   ['parent', 'both nested'],
 ] as const)("the operator's role closes no cycle in the %s stack (%s)", (place, layout) => {
@@ -107,6 +110,7 @@ it.each([
 it.each([
   ['outbox', 'addConsumer'],
   ['consumer', 'consumer first'],
+  ['parent', 'consumer first, nested'],
   ['outbox', 'both nested'],
 ] as const)("control: the operator's role closes a cycle in the stack of the %s (%s)", (place, layout) => {
   expect(() => grantIn(place, layout)).toThrow(/cycl|circular/i)
