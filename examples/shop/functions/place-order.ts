@@ -7,7 +7,7 @@ import { shopTable } from './shop-table.ts'
 
 const logger = new Logger({ serviceName: 'place-order' })
 
-/** Call it with an order. Returns `placed: false` if the order was placed before. */
+/** Call it with an order. Returns `placed: false` if an order with its id was placed before. */
 export const handler = middy(createPlaceOrder({ outbox: createOutbox(), shopTable, now: Date.now }))
   .use(injectLambdaContext(logger))
   .after(({ response }) => logger.info('answered', { ...response }))

@@ -17,6 +17,9 @@ type Orders = { readonly outbox: Outbox; readonly shopTable: string; readonly no
  *
  * You can safely call it again: a second call writes nothing, and returns `placed: false`. The keys of the events catch
  * a retry. They expire, so the condition protects an older order.
+ *
+ * `placed: false` says only that the id is taken. The stored order can have another customer or other items, so give each
+ * new order a unique id, such as a UUID.
  */
 export function createPlaceOrder({ outbox, shopTable, now }: Orders) {
   // Take only named fields. A caller can send others, such as `pk` or `paid`.
@@ -36,7 +39,7 @@ export function createPlaceOrder({ outbox, shopTable, now }: Orders) {
       const { duplicate } = await outbox.transact({ writes: [{ Put }], events })
       return { placed: !duplicate }
     } catch (error) {
-      // A conflict also means that the order exists: only one of its keys has expired, or it has another customer.
+      // A conflict also means that the id is taken: only one of its keys has expired, or it has another customer.
       if (isOutboxError(error, 'CONDITION_FAILED') || isOutboxError(error, 'EVENT_CONFLICT')) return { placed: false }
       throw error
     }

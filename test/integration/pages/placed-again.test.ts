@@ -65,6 +65,15 @@ describe('the example shop', () => {
     expect(await item('STOCK#tea')).toMatchObject({ available: 1 })
   })
 
+  it('writes nothing for another customer who uses the same id', async () => {
+    const { aws, place, item } = await openShop()
+    await place(ORDER)
+    expect(await place({ ...ORDER, customerId: 'bob' })).toEqual({ placed: false })
+    await aws.idle()
+    expect(await item('ORDER#17')).toEqual({ pk: 'ORDER#17', ...ORDER })
+    expect(await item('STOCK#tea')).toMatchObject({ available: 3 })
+  })
+
   it('still throws for an invalid order', async () => {
     const { place } = await openShop()
     await expect(place({ ...ORDER, quantity: 0 })).rejects.toMatchObject({ code: 'INVALID_EVENT' })
