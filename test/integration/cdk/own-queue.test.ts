@@ -73,7 +73,10 @@ it.each<[string, (stack: Stack) => Queues]>([
 
 it.each<[string, (stack: Stack) => Queues]>([
   ['the construct creates the queue', () => ({})],
-  ["only the dead-letter queue is the user's", (stack) => ({ deadLetterQueue: ownQueues(stack).deadLetterQueue })],
+  [
+    "only the dead-letter queue is the user's",
+    (stack) => ({ deadLetterQueue: ownQueues(stack, { deadDays: 0 }).deadLetterQueue }),
+  ],
   ['an own queue has the right settings', (stack) => ownQueues(stack)],
   [
     'an aspect corrects an own queue',

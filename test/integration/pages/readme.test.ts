@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest'
+import { createOutbox } from '../../../src/index.ts'
 import { resourcesOf, textOf } from '../../support/cdk/cdk.ts'
 import { grantedTo } from '../../support/cdk/policies.ts'
 import { DAY, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
@@ -17,6 +18,16 @@ it('the README sample saves and ships an order once, even if the call is repeate
   await aws.idle()
   expect(await read('orders')).toEqual([{ id: '17' }])
   expect(log.mock.calls).toEqual([['Shipped', { id: '17' }]])
+})
+
+it('the README sample saves no order whose key is stored with other data', async () => {
+  const { open, read } = await openPage(PAGE, { orders: ['id'] })
+  const { placeOrder } = await open('shop.ts')
+  const earlier = { source: 'shop', type: 'order.placed', key: 'placed/17', data: { id: '17', item: 'tea' } }
+  await createOutbox().transact({ events: [earlier] })
+  await expect(placeOrder({ id: '17' })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  await placeOrder({ id: '18' })
+  expect(await read('orders')).toEqual([{ id: '18' }])
 })
 
 it('the sample records a receipt only after the provider accepts it', async () => {
