@@ -1,8 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
+import type { Clock } from '../../../src/base/clock.ts'
 import type { OutboxError } from '../../../src/base/errors.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { cancellationError } from '../../../src/testing/dynamodb/dynamo-writes.ts'
 import { refusal } from '../simulator/faults.ts'
-import { START } from '../simulator/simulator.ts'
+import { REGION, START } from '../simulator/simulator.ts'
 import { DAY, increment } from '../simulator/site.ts'
 import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite, type Turn } from './commit-site.ts'
 
@@ -52,6 +54,7 @@ const onlyFirst = (reasons: Reason[]) => {
   const first = reasons.findIndex(({ Code }) => Code !== 'None')
   return reasons.map((reason, n) => (n === first ? reason : { Code: 'None' }))
 }
+const onlyLast = (reasons: Reason[]) => onlyFirst(reasons.toReversed()).toReversed()
 
 describe.for(COMMITTERS)('a commit in %s', (runner) => {
   describe.for([
@@ -228,3 +231,30 @@ it('resends the unanswered request of a page with events until DynamoDB commits 
   expect(tokens.slice(0, 5).map((token) => token === tokens[0])).toEqual([true, true, false, true, true])
   expect(site.effects).toEqual(['count'])
 })
+
+it.for([
+  ['all of its events', 2, 'duplicate', []],
+  ['one of its events', 1, 'EVENT_CONFLICT', []],
+  ['none of its events', 0, 'committed', ['count']],
+] as const)(
+  'a producer whose late cancels fail one at a time finds that it has stored %s before',
+  async ([, stored, end, effects]) => {
+    const site = openCommitSite('Lambda consumer', () => {})
+    const cancels = ['a', 'b'].map((key) => ({ source: 'mail', key }))
+    await site.produce([...cancels.map((cancel) => followUp(cancel)), ...keyed(stored)])
+    const onRead = vi.fn()
+    onTransaction(site, withReasons(onlyLast), onRead)
+
+    const outcome = await site.operate(({ dynamo: client, clock }) =>
+      createOutbox({ client, clock: clock as Clock, tableName: 'outbox', region: REGION })
+        .transact({ writes: [increment('count')], events: keyed(2), cancels })
+        .then(
+          ({ duplicate }) => (duplicate ? 'duplicate' : 'committed'),
+          ({ code }) => code,
+        ),
+    )
+    expect(outcome).toEqual(end)
+    expect(site.effects).toEqual(effects)
+    expect(onRead).toHaveBeenCalledTimes(1)
+  },
+)
