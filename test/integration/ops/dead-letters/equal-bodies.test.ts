@@ -284,6 +284,46 @@ describe.each(['', 'row-'])(
   },
 )
 
+describe('a redriven unparsable message that SQS moves back after one of two handlers has finished it', () => {
+  async function moveBack() {
+    const shop = open()
+    shop.deploy({
+      decode: () => {
+        throw new Error('broken')
+      },
+    })
+    shop.send('ping')
+    await shop.run(MINUTE)
+
+    let id = ''
+    shop.deploy({ names: ['mail', 'pay'], handler: { maxAttempts: 5 } })
+    shop.handle = ({ handler, event }) => {
+      id = event.id
+      if (handler === 'pay') throw new Error('down')
+    }
+    await redrive(shop.system, { ...ANN, ...ALL })
+    await shop.deliver()
+    expect(shop.done).toEqual(['mail undefined'])
+    shop.skip(HOUR)
+    letSqsMove(shop)
+    return { shop, id }
+  }
+
+  it('reaches the other handler with the next redrive', async () => {
+    const { shop } = await moveBack()
+    shop.fix()
+    expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 1 })
+    await shop.run(HOUR)
+    expect(shop.done).toContain('pay undefined')
+  })
+
+  it('is deleted by `forget` of its new id', async () => {
+    const { shop, id } = await moveBack()
+    await forget(shop.system, { id }, { ...ANN, undelivered: true })
+    expect(shop.search('ping')).toEqual([])
+  })
+})
+
 it('clears the copy of a redriven message whose id comes from SQS, if it could not be deleted at first', async () => {
   const shop = open()
   shop.send('ping')
