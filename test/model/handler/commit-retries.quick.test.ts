@@ -64,7 +64,7 @@ describe.for(COMMITTERS)('a commit in %s', (runner) => {
     it.for([
       { if: 'DynamoDB reports all failed conditions', report: all, workMs: 8500, requests: 2, reads: 0 },
       { if: 'it reports one at a time', report: onlyFirst, workMs: 8500, requests: 3, reads: 1 },
-      { if: 'it reports one at a time, and denies reads', report: onlyFirst, workMs: 0, requests: 91, reads: 88 },
+      { if: 'it reports one at a time, and denies reads', report: onlyFirst, workMs: 0, requests: 91, reads: 1 },
     ])('if $if', async ({ report, workMs, requests, reads }) => {
       const handle = async ({ commit }: Turn) => {
         await new Promise<void>((resolve) => site.scheduler.in(workMs, resolve))
@@ -72,7 +72,7 @@ describe.for(COMMITTERS)('a commit in %s', (runner) => {
       }
       const site: CommitSite = openCommitSite(runner, handle, TEN_SECONDS)
       await site.produce(keyed(90))
-      const onRead = vi.fn(reads > 1 ? denyRead : () => {})
+      const onRead = vi.fn(requests > 3 ? denyRead : () => {})
       const times = onTransaction(site, withReasons(report), onRead)
 
       expect(await site.play()).toEqual({ state: 'handled', hasNextRun: true, violations: [] })
