@@ -189,10 +189,15 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 
     const [first] = messages
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
+    // The write of the manifest, which lists this consumer's handlers. It runs beside the batch, and never rejects.
+    // `writing` is undefined once it has ended, or if the batch is empty.
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
 
+    // `exit` ends the process, the only way to stop a handler that ignores its timeout. It is undefined outside Lambda,
+    // unless a test supplies one.
     const exit = exitOnLambda(context, instruments.flush)
+
     // Detect whether an event source mapping sent the batch. A custom poller can run on Lambda too, but the records
     // that it builds lack fields such as `awsRegion`.
     const isMapped =

@@ -21,6 +21,9 @@ import { isExpiring, type Retention, runBeforeRetention } from './retention.ts'
  *   3. `outcome` asks for another delivery, or the event is a suspect.            retry
  *   4. It is a dead letter, from this attempt or an earlier one.                  dead
  *   5. Otherwise.                                                                 done
+ *
+ * A *suspect* is an event that may have crashed a process or blocked its event loop. It must run again without the rest
+ * of its batch, so that a second failure is clearly its own.
  */
 
 export type ConsumerDependencies = AttemptDependencies &
@@ -44,6 +47,10 @@ export type MessageContext = {
   readonly alone: boolean
   /** Whether this is the first message of its group in the batch. */
   readonly isFirst: boolean
+  /**
+   * Whether the search for suspects at the start of this batch was completed. False if the ledger could not be read, or
+   * if no time was left. A suspect that turns up later then waits as after an outage.
+   */
   readonly checkedForSuspects: boolean
   /** What has happened in this message's group during the current invocation. */
   readonly groupState: {

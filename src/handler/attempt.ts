@@ -19,6 +19,7 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   const { job } = attempt
   if (job.kind !== 'run') return giveUp(dependencies, attempt)
 
+  // `answer` is undefined if the handler should run. Any value ends the attempt: `when` has declined, or has thrown.
   const answer = job.when && (await evaluateWhen(dependencies, attempt, job))
   if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
 

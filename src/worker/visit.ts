@@ -25,7 +25,12 @@ const EVENTS_PER_CALL = 250
 const MAX_HEADS = 10_000
 const LONG_BACKLOG = 100
 
-/** What becomes of a row: it is marked as relayed, becomes a dead letter, or stays pending and holds up its group. */
+/**
+ * What becomes of a row: it is marked as relayed, becomes a dead letter, or stays pending and holds up its group.
+ *
+ * A *stall* is a wait that a fault has caused, such as an unavailable ledger, so the process backs off from the row.
+ * Any other wait is *planned*, like a retry's backoff, a pause or another process's lease, and counts as progress.
+ */
 export type RowResult =
   | { readonly status: 'accepted' }
   | Extract<DeliveryResult, { status: 'refused' }>
