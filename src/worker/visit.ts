@@ -28,8 +28,9 @@ const LONG_BACKLOG = 100
 /**
  * What becomes of a row: it is marked as relayed, becomes a dead letter, or stays pending and holds up its group.
  *
- * A *stall* is a wait that a fault has caused, such as an unavailable ledger, so the process backs off from the row.
- * Any other wait is *planned*, like a retry's backoff, a pause or another process's lease, and counts as progress.
+ * A *stall* is a wait that a fault has caused, such as an unavailable ledger or a missing handler. The process backs
+ * off from a row that keeps stalling. Any other wait is *planned*, like a retry's backoff, a pause or another process's
+ * lease, and counts as progress.
  */
 export type RowResult =
   | { readonly status: 'accepted' }
