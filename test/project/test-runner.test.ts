@@ -73,6 +73,81 @@ it('a failed assertion fails its test, even if the tested code catches the error
   })
 })
 
+it('a fault that no request meets fails its test, unless the test allows that', () => {
+  const failures = runTests(`
+    import { GetItemCommand } from '@aws-sdk/client-dynamodb'
+    import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+    import { addFaults } from '../../../test/support/faults/faults.ts'
+    import { deny, through } from '../../../test/support/faults/through.ts'
+    import { asks, createWire, refused } from '../../../test/support/faults/wire.ts'
+
+    const fault = { before: new Error('down') }
+    const reads = (open, TableName = 'outbox') => () => {
+      const Key = { pk: { S: 'a' }, sk: { S: 'b' } }
+      return open(createFakeDynamo().client).send(new GetItemCommand({ TableName, Key })).catch(() => {})
+    }
+    const faulty = (add) => reads((client) => (add(addFaults(client)), client))
+    const around = (act, options) => reads((client) => through(client, (_, send) => act(send), options))
+    const wired = (action) => reads((client) => {
+      const wire = createWire()
+      wire.once(asks(action), refused())
+      return wire.tap(client)
+    })
+
+    it('unmet: next', faulty(({ next }) => next('GetItemCommand', fault, fault)))
+    it('unmet: always', faulty(({ always }) => always('QueryCommand', fault)))
+    it('unmet: reset', faulty(({ next, reset }) => (next('GetItemCommand', fault), reset())))
+    it('unmet: through', around(async (send) => await send({})))
+    it('unmet: error of the table', reads((client) => through(client, (_, send) => send()), 'missing'))
+    it('unmet: deny', reads((client) => deny(client, () => false)))
+    it('unmet: wire', wired('Query'))
+    it('next', faulty(({ next }) => next('GetItemCommand', fault, 'none')))
+    it('always', faulty(({ always }) => always('GetItemCommand', fault)))
+    it('spare', faulty(({ spare }) => spare('QueryCommand', fault)))
+    it('deny', reads((client) => deny(client, () => true)))
+    it('delayed', around((send) => Promise.resolve().then(() => send())))
+    it('changed', around((send) => send({ ConsistentRead: true })))
+    it('unanswered', around((send) => send().then(() => Promise.reject(fault.before))))
+    it('watched', around((send) => send(), { mayBeUnmet: true }))
+    it('wire', wired('GetItem'))`)
+  expect(Object.keys(failures)).toHaveLength(16)
+  for (const [title, messages] of Object.entries(failures))
+    expect(messages, title).toEqual(title.startsWith('unmet') ? [expect.stringContaining('No request has met')] : [])
+})
+
+it('a request that breaks a rule of a fake fails its test, even if the tested code catches the error', () => {
+  const failures = runTests(`
+    import { createFakeQueue } from '../../../test/support/services/fake-queue.ts'
+    import { createFakeTopic } from '../../../test/support/services/fake-topic.ts'
+
+    const toQueue = (groups, body = 'a') => () =>
+      createFakeQueue('q', Date, { maxEntries: 2, maxBytes: 4 })
+        .publish([...groups].map((groupId) => ({ groupId, deduplicationId: groupId, body })))
+        .catch(() => {})
+    const toTopic = (Message, count, mayRefuse = false) => () => {
+      const { client, topicArn } = Object.assign(createFakeTopic('news'), { mayRefuse })
+      const input = { TopicArn: topicArn, PublishBatchRequestEntries: Array(count).fill({ Message }) }
+      return client.send({ input }).catch(() => {})
+    }
+
+    it('entries', toQueue('abc'))
+    it('bytes', toQueue('ab', 'abc'))
+    it('group', toQueue('aa'))
+    it('sound', toQueue('ab', 'ab'))
+    it('topic', toTopic('a', 11))
+    it('empty', toTopic('', 1))
+    it('asked for', toTopic('a', 11, true))`)
+  expect(failures).toEqual({
+    entries: [expect.stringContaining('3 messages')],
+    bytes: [expect.stringContaining('6 bytes')],
+    group: [expect.stringContaining('two messages of one group')],
+    sound: [],
+    topic: [expect.stringContaining('TooManyEntriesInBatchRequest')],
+    empty: [expect.stringContaining('Empty message')],
+    'asked for': [],
+  })
+})
+
 it('a test file inherits no variable, global, spy or fake timer from the file before it', () => {
   const code = `
     globalThis.files = (globalThis.files ?? 0) + 1

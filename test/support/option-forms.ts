@@ -1,3 +1,5 @@
+import { expect } from 'vitest'
+
 type Form = <Options extends object>(options: Options) => Options
 
 /** An instance of a class whose getters and methods read a private field. The class also has members of its own. */
@@ -9,7 +11,7 @@ export const asInstance: Form = (options) => {
       return 'a method that is not an option'
     }
     get unrelated(): never {
-      throw new Error('a getter that is not an option was read')
+      return expect.fail('a getter that is not an option was read')
     }
   }
 

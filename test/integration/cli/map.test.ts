@@ -54,7 +54,10 @@ async function openShop() {
 it('`map` lists the handlers that receive each event type in a deployed system', async () => {
   const world = await openShop()
   await world.sweep()
-  const system = { ...world.system, dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)) }
+  const system = {
+    ...world.system,
+    dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/), { mayBeUnmet: true }),
+  }
   const bus = 'all types from payment | Bus (consumers not known)'
   const out = print(await showMap(system))
   expect(rowsIn(out)).toEqual([

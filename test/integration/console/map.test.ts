@@ -50,7 +50,7 @@ it("the console's service map shows how events flow between sources and handlers
   const declared = { shipping: ['shipping/ship', 'shipping/track'], mail: ['mail/notify'] } as Record<string, string[]>
   const system = {
     ...world.system,
-    dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/)),
+    dynamo: world.dynamoWith((name) => expect(name).toMatch(/^(Query|Scan)$/), { mayBeUnmet: true }),
     consumers: consumers.map((one) => ({ ...one, ...(declared[one.name] && { handlers: declared[one.name] }) })),
   }
   const map = await readMap(system as never, () => Promise.reject(new Error('not needed')))

@@ -4,7 +4,7 @@ import { serveConsole } from '../../../src/console/serve.ts'
 import type { ApiResponses } from '../../../src/console/views/api.ts'
 import type { RootCause } from '../../../src/console/views/banner-line.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { through } from '../../support/faults/through.ts'
+import { type ThroughOptions, through } from '../../support/faults/through.ts'
 import { ANN, LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
 
 const host = '127.0.0.1:4870'
@@ -136,11 +136,11 @@ it("the console's overview shows lost events until a later `verify` run finds no
 
 describe('a loss that the console has found', () => {
   /** Finds three lost events. Later requests to DynamoDB first call `faults.before`. */
-  async function findLoss() {
+  async function findLoss(options?: ThroughOptions) {
     const world = await startSystemWithVerifier()
     for (const key of ['1', '2', '3']) await world.lose({ key })
     const faults = { before: (_name: string): unknown => undefined }
-    const dynamo = world.dynamoWith((name) => faults.before(name))
+    const dynamo = world.dynamoWith((name) => faults.before(name), options)
     const page = pageOf({ system: { ...world.system, dynamo }, ...DEV })
     await page.check(0)
 
@@ -148,6 +148,7 @@ describe('a loss that the console has found', () => {
     const recover = () => world.check({ afterSeconds: 0, repair: ANN }).then(() => world.run())
     return { ...page, world, faults, banner, recover }
   }
+  const NO_FAULT = { mayBeUnmet: true }
   const THREE = [expect.stringContaining('3 deliveries unaccounted')]
 
   it('stays while another check runs, and after it is stopped', async () => {
@@ -168,7 +169,7 @@ describe('a loss that the console has found', () => {
   })
 
   it('is listed only once while its check is the latest', async () => {
-    const { ask } = await findLoss()
+    const { ask } = await findLoss(NO_FAULT)
     expect((await ask('verify')).body).toEqual({ run: expect.objectContaining({ afterSeconds: 0 }) })
   })
 
@@ -227,7 +228,7 @@ describe('a loss that the console has found', () => {
   })
 
   it('stays after a check for which its events are too young, until a check looks them up', async () => {
-    const { world, check, banner, recover } = await findLoss()
+    const { world, check, banner, recover } = await findLoss(NO_FAULT)
     expect(await check(600)).toMatchObject({ result: { ok: true } })
     expect(await banner()).toEqual(THREE)
 
@@ -238,7 +239,7 @@ describe('a loss that the console has found', () => {
   })
 
   it('stays after a check of older events has found and accepted only some of its events', async () => {
-    const { world, ask, check, banner } = await findLoss()
+    const { world, ask, check, banner } = await findLoss(NO_FAULT)
     world.skip(601_000)
     await world.lose({ key: 'young' })
     await check(0)

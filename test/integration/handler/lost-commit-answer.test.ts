@@ -25,7 +25,7 @@ it.each([
           n === written ? { after: networkError() } : { before: networkError() },
           denied,
         )
-        for (const read of ['TransactGetItemsCommand', 'GetItemCommand']) faults.next(read, denied)
+        faults.next('TransactGetItemsCommand', denied)
         await expect(pay()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
         faults.reset()
       }

@@ -4,12 +4,15 @@ import { createLedger, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { awsError } from '../../support/faults/faults.ts'
-import { through } from '../../support/faults/through.ts'
+import { type ThroughOptions, through } from '../../support/faults/through.ts'
 
 const reason = 'UnknownOperationException'
-const client = through(createFakeDynamo().client, ({ name }, send) =>
-  name.startsWith('Transact') ? Promise.reject(awsError(reason)) : send(),
-)
+const withoutTransactions = (options?: ThroughOptions) =>
+  through(
+    createFakeDynamo().client,
+    ({ name }, send) => (name.startsWith('Transact') ? Promise.reject(awsError(reason)) : send()),
+    options,
+  )
 const event = { source: 'shop', type: 'due', data: 1 }
 const EXPLAINED = {
   name: 'OutboxError',
@@ -26,11 +29,13 @@ it.each([
     { events: [event], send: () => Promise.reject(new Error('failed', { cause: awsError(reason) })) },
   ],
 ])('`transact` names the cause if the emulator rejects %s', async (_, call) => {
+  // A `send` takes the client's place.
+  const client = withoutTransactions({ mayBeUnmet: 'send' in call })
   const outbox = createOutbox({ client, tableName: 'outbox', region: 'us-east-1' })
   await expect(outbox.transact(call)).rejects.toMatchObject(EXPLAINED)
 })
 
-const commitOn = async (emulator: typeof client) => {
+const commitOn = async (emulator: ReturnType<typeof through>) => {
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   const ledger = createLedger({ client: emulator, tableName: 'ledger' })
   const Put = { TableName: 'outbox', Item: { pk: { S: 'a' }, sk: { S: '-' } } }
@@ -39,11 +44,11 @@ const commitOn = async (emulator: typeof client) => {
 }
 
 it('`ctx.commit` names the cause', async () => {
-  expect((await commitOn(client)).outcome).toMatchObject({ status: 'later', error: EXPLAINED })
+  expect((await commitOn(withoutTransactions())).outcome).toMatchObject({ status: 'later', error: EXPLAINED })
 })
 
 it('the log names the cause if the emulator rejects the claim', async () => {
-  const { logger } = await commitOn(through(client, () => Promise.reject(awsError(reason))))
+  const { logger } = await commitOn(through(createFakeDynamo().client, () => Promise.reject(awsError(reason))))
   const hint = expect.stringContaining('does not support PartiQL')
   expect(logger.warn).toHaveBeenCalledWith('ledger unavailable', expect.objectContaining({ reason, hint }))
 })

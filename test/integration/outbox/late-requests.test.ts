@@ -42,9 +42,11 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
       cancel,
       other,
       cancelWithToken: (mayRead = true) => {
-        const limited = through(client, ({ name }, send) =>
-          mayRead || name.startsWith('TransactWriteItems') ? send() : Promise.reject(awsError('AccessDeniedException')),
-        )
+        const limited = mayRead
+          ? client
+          : through(client, ({ name }, send) =>
+              name.startsWith('TransactWriteItems') ? send() : Promise.reject(awsError('AccessDeniedException')),
+            )
         return createOutbox({ ...options, client: limited }).transact({ ...call, token })
       },
       schedule: () =>

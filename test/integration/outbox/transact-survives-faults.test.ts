@@ -77,12 +77,12 @@ describe('`transact`', () => {
 
   it.each<[title: string, faults: readonly Fault[], tokenCount?: number]>([
     ['if a response is lost', [ANSWER_LOST]],
-    ['if the first attempt is applied and no attempt gets a response', [ANSWER_LOST, ...UNANSWERED]],
+    ['if the first attempt is applied and no attempt gets a response', [ANSWER_LOST, ...UNANSWERED.slice(1)]],
     ['if the first attempt is applied and its retry is rejected', [ANSWER_LOST, expired]],
     ["if a retry fails its condition because of the first attempt's write", [ANSWER_LOST, CONDITION_FAILED]],
     [
       'if an SDK retry was applied before DynamoDB began to throttle',
-      [throttledLate, ...times(MAX_TRIES.busy, THROTTLED)],
+      [throttledLate, ...times(MAX_TRIES.busy - 1, THROTTLED)],
     ],
     [
       'if DynamoDB cancels one attempt and gives the reason only in the error message',
@@ -144,7 +144,8 @@ describe('`transact`', () => {
   })
 
   it('returns `duplicate` after unanswered requests if another producer has stored the same event', async () => {
-    shop.faults.next(WRITE, otherWriter(event), ...UNANSWERED)
+    shop.faults.next(WRITE, ...UNANSWERED)
+    shop.faults.next(READ, otherWriter(event))
     expect(await place()).toMatchObject({ duplicate: true })
     shop.faults.reset()
     shop.faults.next(WRITE, ...UNANSWERED)
@@ -232,7 +233,7 @@ describe('a transaction that conflicts or is throttled', () => {
   })
 
   it("is retried until the caller's `deadline`", async () => {
-    shop.faults.next(WRITE, ...times(500, THROTTLED))
+    shop.faults.always(WRITE, THROTTLED)
     const deadline = shop.clock.now() + 60_000
     const outcome = await shop.outbox.commit({ writes: [], events: [event], onExisting: 'cancel', deadline })
     expect(outcome).toMatchObject({ status: 'busy', reason: 'ThrottlingException' })
@@ -244,7 +245,9 @@ describe('a transaction that conflicts or is throttled', () => {
     const now = shop.clock.now()
     shop.clock.advance(86_400_000 - (now % 86_400_000) - 360_000)
     await shop.other.transact({ events: [auto] })
-    shop.faults.next(WRITE, ...times(2000, THROTTLED), otherWriter(auto))
+    shop.faults.next(WRITE, THROTTLED)
+    // Only a call that continues past midnight gets to the end of these.
+    shop.faults.spare(WRITE, ...times(1999, THROTTLED), otherWriter(auto))
     const deadline = shop.clock.now() + 900_000
     const outcome = await shop.outbox.commit({ writes: [], events: [auto], onExisting: 'cancel', deadline })
     expect(outcome).toMatchObject({ status: 'busy', reason: 'ThrottlingException' })

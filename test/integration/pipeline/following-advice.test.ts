@@ -73,9 +73,9 @@ describe('a producer that follows the advice', () => {
     const { outbox, credit, balances } = await openBank()
     const documentClient = DynamoDBDocument.from(new DynamoDBClient())
     const faults = addFaults(documentClient)
-    const outage = Array.from({ length: 100 }, () => ({ before: networkError() }))
-    faults.next('TransactWriteItemsCommand', { after: networkError() }, ...outage)
-    faults.next('TransactGetItemsCommand', ...outage)
+    faults.next('TransactWriteItemsCommand', { after: networkError() })
+    faults.always('TransactWriteItemsCommand', { before: networkError() })
+    faults.always('TransactGetItemsCommand', { before: networkError() })
     const deposit = { writes: [credit('a')], events: [event({ key: 'deposit' })], onExisting }
 
     await expect(createOutbox({ documentClient, clock: testClock() }).transact(deposit)).rejects.toThrow(says)

@@ -69,7 +69,7 @@ export default defineConfig({
       (judge) => `test/{,unit/,integration/}${judge}${judge.endsWith('/') ? '**/' : ''}*test.ts`,
     ),
     exclude: ['test/unit/relay/sweep/sweep-volume.test.ts'],
-    setupFiles: ['test/lab/mutation/fixed-chance.ts'],
+    setupFiles: ['test/lab/mutation/fixed-chance.ts', 'test/support/tooling/unmet-faults.ts'],
     // All plans would exceed the timeout, which Stryker would count as a detected change.
     env: { MODEL_RUNS: '0.02' },
     isolate: false,

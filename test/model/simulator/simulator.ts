@@ -83,18 +83,18 @@ export function openSimulator(options: SimulatorOptions): Simulator {
   }
   const faultsAreOff = (): boolean => begun === undefined
   const randomDuringFaults: Simulator['randomAt'] = (...parts) => (faultsAreOff() ? 0.5 : randomAt(...parts))
+  const violation = (text: string): void => {
+    transcript.tell('VIOLATION', text)
+    violations.push(text)
+  }
   const shared = { ...options, clock, wire, region: REGION }
   const dynamo = createModelDynamo({ ...shared, randomAt: randomDuringFaults, describe: describeDynamo(transcript) })
-  const sqs = createModelSqs({ ...shared, randomAt, describe: describeSqs(transcript) })
+  const sqs = createModelSqs({ ...shared, randomAt, violation, describe: describeSqs(transcript) })
   const [outbox, ledger, data] = ['outbox', 'ledger', 'data'].map(dynamo.table) as [Table, Table, Table]
   outbox.onChange(({ after }) => {
     const identity = rowNames({ pk: after?.pk?.S ?? '', sk: after?.sk?.S ?? '' })
     if (identity !== undefined && after?.body !== undefined) transcript.name(after.id?.S ?? '', shortName(identity))
   })
-  const violation = (text: string): void => {
-    transcript.tell('VIOLATION', text)
-    violations.push(text)
-  }
   watchEdges(ledger, violation)
   const running = new Set<Process>()
   const spawn = (role: Role): Process => {

@@ -3,7 +3,14 @@ import type { Clock } from '../../../src/base/clock.ts'
 import { abortable } from '../../../src/testing/fake-client.ts'
 import { createQueueRegistry, type LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { failedEntry, md5, SQS_ACTIONS, type SqsInput } from '../../../src/testing/sqs/sqs-actions.ts'
-import { entryFault, fault, type SqsFault, sendBatchFault, type WireEntry } from '../../../src/testing/sqs/sqs-rules.ts'
+import {
+  batchFault,
+  entryFault,
+  fault,
+  type SqsFault,
+  sendBatchFault,
+  type WireEntry,
+} from '../../../src/testing/sqs/sqs-rules.ts'
 import { awsError } from './faults.ts'
 import type { Process } from './process.ts'
 import type { Wire } from './wire.ts'
@@ -33,6 +40,8 @@ export type ModelSqsOptions = {
   readonly clock: Clock
   readonly randomAt: (...parts: readonly (string | number)[]) => number
   readonly wire: Wire
+  /** Reports a request that is invalid as a whole. The code under test would catch an error. */
+  readonly violation: (text: string) => void
   /** Returns an error if the queue should currently reject this message for its content. */
   readonly refuses?: (queue: string, entry: WireEntry) => SqsFault | undefined
   /** Called for every message that SQS accepts, including duplicates. */
@@ -54,7 +63,7 @@ type Command = { readonly constructor: { readonly name: string }; readonly input
 
 /** Creates an in-memory SQS from the test kit's queues and validation. Its clients send through the wire. */
 export function createModelSqs(options: ModelSqsOptions): ModelSqs {
-  const { clock, randomAt, wire, refuses, onAccept, onRefuse, onSend, onTwice, onSpoilt, describe } = options
+  const { clock, randomAt, wire, violation, refuses, onAccept, onRefuse, onSend, onTwice, onSpoilt, describe } = options
   let messages = 0
   const registry = createQueueRegistry({ ...clock, id: () => `m-${++messages}` })
   const losses = new Map<Process, (handle: string) => void>()
@@ -68,6 +77,11 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
   const faultOf = (queue: LocalQueue, entry: WireEntry): SqsFault | undefined =>
     entryFault(entry, queue.rules()) ?? refuses?.(queue.name, entry)
 
+  const invalidBatch = (queue: LocalQueue, broken: SqsFault): Error => {
+    violation(`SQS would refuse a whole batch for ${queue.name}: ${broken.code}`)
+    return thrown(broken)
+  }
+
   const send = (queue: LocalQueue, input: Input): object => {
     const entry = { ...input, Id: 'single', MessageBody: input.MessageBody ?? '' }
     const refused = faultOf(queue, entry)
@@ -76,7 +90,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
   }
   const sendBatch = (queue: LocalQueue, { Entries = [] }: Input, partial: Part): object => {
     const whole = sendBatchFault(Entries, queue.rules())
-    if (whole !== undefined) throw thrown(whole)
+    if (whole !== undefined) throw invalidBatch(queue, whole)
     const groups = Entries.map(({ MessageGroupId }) => MessageGroupId)
     if (new Set(groups).size < groups.length) onTwice?.(queue.name)
     // SQS may reject a whole batch for one invalid entry, or only that entry. The seed decides this for each queue.
@@ -107,7 +121,12 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
   const others = async (queue: LocalQueue, op: string, input: Input, partial: Part): Promise<object> => {
     if (op === 'GetQueueAttributes') return { Attributes: depthOf(queue) }
     const action = SQS_ACTIONS[op]
-    if (action === undefined) throw new Error(`The model of SQS does not know ${op}`)
+    if (action === undefined) {
+      violation(`the model of SQS does not know ${op}`)
+      throw awsError('UnsupportedOperation')
+    }
+    const broken = input.Entries && batchFault(input.Entries)
+    if (broken !== undefined) throw invalidBatch(queue, broken)
     const all = input.Entries ?? []
     const kept = all.filter((_, n) => (partial?.(n) ?? 1) >= 0.4)
     const answer =

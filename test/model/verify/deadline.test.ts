@@ -15,7 +15,7 @@ describe('after the deadline, the search of a group', () => {
       const image = rows[index] ?? expect.fail()
       const key = keyOf(image) ?? expect.fail()
       const recipient = { ...(check.recipients.all[0] ?? expect.fail()), ...changes }
-      const system = { ...check.system, dynamo: deny(check.system.dynamo, () => isDenied) }
+      const system = isDenied ? { ...check.system, dynamo: deny(check.system.dynamo, () => true) } : check.system
       const lookAhead = createLookAhead({ ...check, system, until: 0 }, searches)
       const found = await lookAhead(recipient, new Set([key.pk]), [{ image, key, deliveries: [] }], new Map())
       return found === undefined ? 'interrupted' : found.get(key.pk)?.sequence

@@ -3,7 +3,7 @@ import type { Clock } from '../../../src/base/clock.ts'
 import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import type { FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { awsError } from '../../support/faults/faults.ts'
-import { type Request, through } from '../../support/faults/through.ts'
+import { type Around, type Request, through } from '../../support/faults/through.ts'
 import { fastClient } from '../../support/services/fast-client.ts'
 
 export type Item = Record<string, AttributeValue>
@@ -30,7 +30,7 @@ export function slowDynamo(fake: FakeDynamo, clock: Clock, speed: Speed, scanned
     usedUntil = Math.max(usedUntil, clock.now() - burstSeconds * 1000) + (1000 * units) / readCapacity
   }
 
-  return through(fastClient(fake), async ({ name, input }, send) => {
+  const respond: Around = async ({ name, input }, send) => {
     await clock.sleep(latencyMs)
     if (name === 'Scan') return scanPage(scanned, input)
 
@@ -44,7 +44,9 @@ export function slowDynamo(fake: FakeDynamo, clock: Clock, speed: Speed, scanned
     const CapacityUnits = input['ConsistentRead'] ? reads : reads / 2
     charge(CapacityUnits)
     return { ...page, ConsumedCapacity: { CapacityUnits } }
-  })
+  }
+  // This is a model of a table, and a random plan need not read it.
+  return through(fastClient(fake), respond, { mayBeUnmet: true })
 }
 
 /** The fake sorts its whole table for each page, which is too slow here. A list also lets a test choose the order. */

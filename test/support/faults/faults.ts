@@ -1,3 +1,5 @@
+import { mustBeMet } from './unmet.ts'
+
 /**
  * Adds faults to an AWS client, outside of its own retries. So a program sees that a request is never sent, or that it
  * is applied and its answer is lost.
@@ -20,26 +22,37 @@ export type Fault =
   /** Runs something else first, for example another writer. Then the request is sent. */
   | { readonly meanwhile: () => Promise<unknown> }
 
+type AddedFault = { readonly fault: Fault | 'none'; readonly meet?: () => void }
+
 export type Faults = {
-  /** Adds faults for the next calls of a command, such as `TransactWriteItemsCommand`. Each call gets one of them. */
+  /**
+   * Adds faults for the next calls of a command, such as `TransactWriteItemsCommand`. Each call gets one of them.
+   * The test fails if one is left over.
+   */
   readonly next: (commandName: string, ...faults: readonly (Fault | 'none')[]) => void
+  /** Like `next`, for faults that may be left over, such as those that only wrong code would meet. */
+  readonly spare: (commandName: string, ...faults: readonly Fault[]) => void
+  /** Adds a fault for all calls that get no other. The test fails if no call meets it. */
+  readonly always: (commandName: string, fault: Fault) => void
   /** The names of all commands in order, including those with a fault. */
   readonly calls: readonly string[]
   /** Inputs of the calls of one command, in order. */
   readonly inputs: (commandName: string) => readonly unknown[]
-  /** Removes all faults, and forgets the calls. */
+  /** Removes all faults, and forgets the calls. A fault that was not met still fails the test. */
   readonly reset: () => void
 }
 
 /** Adds faults to a client of the AWS SDK. They also apply to a document client that was made from it. */
 export function addFaults(client: FaultyClient): Faults {
-  const waiting = new Map<string, (Fault | 'none')[]>()
+  const waiting = new Map<string, AddedFault[]>()
+  const lasting = new Map<string, AddedFault>()
   const log: { readonly name: string; readonly input: unknown }[] = []
   const middleware: Middleware =
     (next, { commandName = 'unknown' }) =>
     async (args) => {
       log.push({ name: commandName, input: (args as { input?: unknown }).input })
-      const fault = waiting.get(commandName)?.shift() ?? 'none'
+      const { fault = 'none', meet } = waiting.get(commandName)?.shift() ?? lasting.get(commandName) ?? {}
+      meet?.()
       if (fault === 'none') return next(args)
       if ('before' in fault) throw fault.before
       if ('meanwhile' in fault) {
@@ -50,9 +63,25 @@ export function addFaults(client: FaultyClient): Faults {
       throw fault.after
     }
   client.middlewareStack.add(middleware as never, { step: 'initialize', name: 'faults', override: true })
+
+  const add = (commandName: string, added: readonly AddedFault[]): void => {
+    waiting.set(commandName, [...(waiting.get(commandName) ?? []), ...added])
+  }
   return {
     next: (commandName, ...faults) => {
-      waiting.set(commandName, [...(waiting.get(commandName) ?? []), ...faults])
+      const added = faults.map((fault, n) =>
+        fault === 'none'
+          ? { fault }
+          : { fault, meet: mustBeMet(`fault ${n + 1} of ${faults.length} for ${commandName}`) },
+      )
+      add(commandName, added)
+    },
+    spare: (commandName, ...faults) => {
+      const added = faults.map((fault) => ({ fault }))
+      add(commandName, added)
+    },
+    always: (commandName, fault) => {
+      lasting.set(commandName, { fault, meet: mustBeMet(`the fault for ${commandName}`) })
     },
     get calls() {
       return log.map(({ name }) => name)
@@ -60,6 +89,7 @@ export function addFaults(client: FaultyClient): Faults {
     inputs: (commandName) => log.filter(({ name }) => name === commandName).map(({ input }) => input),
     reset: () => {
       waiting.clear()
+      lasting.clear()
       log.length = 0
     },
   }

@@ -1,7 +1,8 @@
-import { expect, onTestFinished } from 'vitest'
+import { expect } from 'vitest'
 import { sampleOf } from '../../model/runs.ts'
 import { commandName } from '../services/fast-client.ts'
 import { awsError, networkError } from './faults.ts'
+import { mustBeMet } from './unmet.ts'
 
 /** `text`: its input as JSON. */
 export type Request = { readonly action: string; readonly input: object; readonly text: string }
@@ -49,14 +50,13 @@ export function createWire() {
   const requests: Request[] = []
   const rules: { readonly match: Match; readonly fault: WireFault; left: number }[] = []
   const add = (match: Match, fault: WireFault, left: number): (() => void) => {
-    const rule = { match, fault, left, isMet: false }
+    const meet = mustBeMet('this fault')
+    const rule = { match, fault, left }
     rule.fault = (send, request) => {
-      rule.isMet = true
+      meet()
       return fault(send, request)
     }
     rules.push(rule)
-    const unmet = new Error('no request has met this fault')
-    onTestFinished(() => expect(rule.isMet, unmet.stack).toBe(true))
     return () => {
       rule.left = 0
     }

@@ -1,3 +1,4 @@
+import { expect } from 'vitest'
 import type { Clock } from '../../../src/base/clock.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from '../../../src/relay/destinations.ts'
 
@@ -52,9 +53,11 @@ export function createFakeQueue(
   }
   const check = (messages: readonly OutgoingMessage[]): void => {
     const bytes = messages.reduce((sum, message) => sum + queue.sizeOf(message), 0)
-    if (messages.length === 0 || messages.length > limits.maxEntries) throw new Error('TooManyEntriesInBatchRequest')
-    if (messages.length > 1 && bytes > limits.maxBytes) throw new Error('BatchRequestTooLong')
-    if (new Set(messages.map(({ groupId }) => groupId)).size < messages.length) throw new Error('a group twice')
+    if (messages.length === 0 || messages.length > limits.maxEntries)
+      expect.fail(`${name} got a request with ${messages.length} messages`)
+    if (messages.length > 1 && bytes > limits.maxBytes) expect.fail(`${name} got a request of ${bytes} bytes`)
+    if (new Set(messages.map(({ groupId }) => groupId)).size < messages.length)
+      expect.fail(`${name} got two messages of one group in one request`)
   }
   const queue: FakeQueue = {
     name,

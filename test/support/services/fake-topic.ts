@@ -1,4 +1,5 @@
 import type { PublishBatchCommandInput, PublishBatchRequestEntry, SNSClient } from '@aws-sdk/client-sns'
+import { expect } from 'vitest'
 
 type Entry = Omit<PublishBatchRequestEntry, 'Id'>
 
@@ -12,6 +13,8 @@ export type FakeTopic = {
   readonly hidden: Entry[]
   /** Returns an error for the whole request that has this entry. */
   rejects: (entry: Entry) => Error | undefined
+  /** Set this if the test breaks a rule of SNS on purpose. The topic then responds with the error of SNS. */
+  mayRefuse: boolean
 }
 
 export const snsError = (code: string, message = ''): Error =>
@@ -19,28 +22,38 @@ export const snsError = (code: string, message = ''): Error =>
 
 const invalid = (what: string): Error => snsError('InvalidParameter', `Invalid parameter: ${what}`)
 
-/** A topic that answers `PublishBatch`. It rejects and hides messages as SNS does, which emulators do not. */
+/**
+ * A topic that answers `PublishBatch`. It checks and hides messages as SNS does, which emulators do not. A request that
+ * SNS would refuse fails the test, unless `mayRefuse` is set.
+ */
 export function createFakeTopic(name: string, maximumMessageSize = 262_144): FakeTopic {
   const isFifo = name.endsWith('.fifo')
+  const refusal = (error: Error): Error =>
+    topic.mayRefuse ? error : expect.fail(`SNS would refuse this request to ${name}. ${error}`)
   const send = async ({ input }: { readonly input: PublishBatchCommandInput }) => {
     const { TopicArn, PublishBatchRequestEntries: entries = [] } = input
     topic.requests.push(entries.length)
-    if (TopicArn?.split(':')[3] !== 'eu-west-1') throw invalid('TopicArn')
-    if (TopicArn !== topic.topicArn) throw snsError('NotFound', 'Topic does not exist')
-    if (entries.length > 10) throw snsError('TooManyEntriesInBatchRequest')
-    if (Buffer.byteLength(entries.map(countedText).join('')) > maximumMessageSize) throw snsError('BatchRequestTooLong')
-    const error = entries.map((entry) => topic.rejects(entry) ?? errorOf(entry, isFifo)).find(Boolean)
-    if (error !== undefined) throw error
+    if (TopicArn?.split(':')[3] !== 'eu-west-1') throw refusal(invalid('TopicArn'))
+    if (TopicArn !== topic.topicArn) throw refusal(snsError('NotFound', 'Topic does not exist'))
+    if (entries.length > 10) throw refusal(snsError('TooManyEntriesInBatchRequest'))
+    if (Buffer.byteLength(entries.map(countedText).join('')) > maximumMessageSize)
+      throw refusal(snsError('BatchRequestTooLong'))
+    const broken = entries.map((entry) => errorOf(entry, isFifo)).find(Boolean)
+    if (broken !== undefined) throw refusal(broken)
+    const rejection = entries.map((entry) => topic.rejects(entry)).find(Boolean)
+    if (rejection !== undefined) throw rejection
+
     const accepted = entries.filter(({ Message }) => Message)
     for (const { Id: _, ...entry } of accepted) {
       if (isFifo && topic.published.some((one) => one.MessageDeduplicationId === entry.MessageDeduplicationId)) continue
       topic.published.push(entry)
       if (isMalformed(entry)) topic.hidden.push(entry)
     }
-    const empty = { Code: 'InvalidParameter', Message: 'Invalid parameter: Empty message' }
     return {
       Successful: accepted.map(({ Id }) => ({ Id })),
-      Failed: entries.filter(({ Message }) => !Message).map(({ Id }) => ({ Id, ...empty })),
+      Failed: entries
+        .filter(({ Message }) => !Message)
+        .map(({ Id }) => ({ Id, Code: 'InvalidParameter', Message: refusal(invalid('Empty message')).message })),
     }
   }
   const topic: FakeTopic = {
@@ -50,6 +63,7 @@ export function createFakeTopic(name: string, maximumMessageSize = 262_144): Fak
     published: [],
     hidden: [],
     rejects: () => undefined,
+    mayRefuse: false,
   }
   return topic
 }

@@ -1,4 +1,5 @@
 import { SendMessageCommand } from '@aws-sdk/client-sqs'
+import { expect } from 'vitest'
 import type { MetricKey } from '../../../src/base/telemetry.ts'
 import { type Consumer, type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
@@ -239,7 +240,7 @@ function createFakeCommitter(store: LedgerRows): FakeCommitter {
       if (typeof scripted === 'object' && 'status' in scripted) return scripted
       await scripted
       const [guard] = request.guards ?? []
-      if (guard === undefined || !('Update' in guard)) throw new Error('a commit without the ledger in it')
+      if (guard === undefined || !('Update' in guard)) return expect.fail('a commit without the ledger in it')
       const { Key, ExpressionAttributeValues: values = {} } = guard.Update
       const write = {
         id: String(Key.pk),

@@ -1,4 +1,5 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { expect } from 'vitest'
 import { rerunAttributes } from '../../../src/consumer/dead-letter.ts'
 import { type ConsumerOptions, createLedger } from '../../../src/consumer/index.ts'
 import { toClosed } from '../../../src/ledger/claim/transitions.ts'
@@ -42,7 +43,7 @@ export function createFailureKit(options: KitOptions, on?: { client: DynamoDBCli
     const isAllowed = TransactItems
       ? TransactItems.flatMap(Object.entries).every(([kind, one]) => kind === 'Update' || one.TableName !== tableName)
       : ALLOWED.includes(action) || TableName !== tableName
-    if (!isAllowed) throw new Error(`the role does not allow this ${action}`)
+    if (!isAllowed) expect.fail(`the role does not allow this ${action}`)
     wire.requests.push(action)
     return wire.around(action, () => table.client.send(command as never))
   }

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
-import { through } from '../faults/through.ts'
+import { type ThroughOptions, through } from '../faults/through.ts'
 import { startDynamo } from '../services/dynamo.ts'
 import { type Service, startSystem } from './system.ts'
 
@@ -57,12 +57,16 @@ export async function startLossySystem(services: Record<string, Service>, { fifo
       for (const { pk, sk, id: own } of await world.scan(TableName))
         if (own?.S === id && pk && sk) await client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
     },
-    /** A client that calls `before` with the name of each request. */
-    dynamoWith: (before: (name: string) => unknown): DynamoDBClient =>
-      through(client, async ({ name }, send) => {
-        await before(name)
-        return send()
-      }),
+    /** A client that calls `before` with the name of each request. Its fault is to throw, or to return a promise. */
+    dynamoWith: (before: (name: string) => unknown, options?: ThroughOptions): DynamoDBClient =>
+      through(
+        client,
+        ({ name }, send) => {
+          const delay = before(name)
+          return delay instanceof Promise ? delay.then(() => send()) : send()
+        },
+        options,
+      ),
     release: (version: Partial<Service>): void => {
       world.deployRoutes(version)
       world.deploy(version)

@@ -1,4 +1,5 @@
 import type { SQSClient } from '@aws-sdk/client-sqs'
+import { expect } from 'vitest'
 import type { MetricKey } from '../../../src/base/telemetry.ts'
 import type { Event, NewEvent } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
@@ -101,7 +102,10 @@ export function openWiredWorkers() {
     isDead: (name: string): boolean => row(name)?.['shard']?.S?.startsWith('d#') === true,
     system: {
       dynamo: shared.client,
-      sqs: { send: () => Promise.reject(new Error('no queue')), config: { serviceId: 'SQS' } } as unknown as SQSClient,
+      sqs: {
+        send: async () => expect.fail('workers have no queue'),
+        config: { serviceId: 'SQS' },
+      } as unknown as SQSClient,
       outboxTable: shared.tableName,
       consumers: [],
       ledgerTables: [ledgerTable],

@@ -21,7 +21,7 @@ export const SETTINGS = {
   hookTimeout: HANG_MS,
   // A poll must give up before its test does, or the failure does not show the difference.
   expect: { poll: { timeout: HANG_MS / 2 } },
-  setupFiles: [join(import.meta.dirname, 'swallowed-assertions.ts')],
+  setupFiles: ['swallowed-assertions.ts', 'unmet-faults.ts'].map((file) => join(import.meta.dirname, file)),
   // A failure shows the code of the test, and not that of the wrapper around its matcher.
   onStackTrace: (_, { file }) => (file.endsWith('/swallowed-assertions.ts') ? false : undefined),
 } satisfies TestUserConfig

@@ -45,6 +45,14 @@ describe("the relay's batch sender", () => {
     expect(queue.concurrent()).toBe(10)
   })
 
+  it("starts a new request where a batch would exceed the destination's size limit", async () => {
+    const { queue, sendAll } = setUp()
+    const half = 'x'.repeat(queue.maxBytes / 2)
+    const outcomes = await sendAll([half, half, half, `${half}x`].map((body, n) => message(n, `g${n}`, body)))
+    expect(queue.requests.map((request) => request.length)).toEqual([2, 1, 1])
+    expect(outcomes).toEqual(Array(4).fill({ status: 'accepted' }))
+  })
+
   it("hides the credentials in a URL of a publisher's reason", async () => {
     const { queue, sendAll } = setUp()
     queue.fails = () => 'POST /hook?token=abc: Timeout'

@@ -188,7 +188,9 @@ describe('redrive', () => {
       clock.advance(1)
       await die({ n: 1 }, rerunOf('shop/reserve', ++round))
     }
-    faults.next('DeleteMessageBatchCommand', ...upTo(5).map(() => ({ meanwhile: failAgain })))
+    faults.next('DeleteMessageBatchCommand', { meanwhile: failAgain }, { meanwhile: failAgain })
+    // Only a command that loops meets these.
+    faults.spare('DeleteMessageBatchCommand', ...upTo(3).map(() => ({ meanwhile: failAgain })))
     expect(await redriveAll(queue)).toMatchObject({ done: 1, kept: 0, left: 1 })
     expect(visible().dead).toBe(1)
     expect(await redriveAll(queue)).toMatchObject({ done: 1 })

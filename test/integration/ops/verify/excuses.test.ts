@@ -103,9 +103,9 @@ describe('when a handler is paused, `verify`', () => {
 
 describe('when a later event of the same group has already run, `verify`', () => {
   it.for([
-    ['reports the earlier event as lost on a FIFO queue', {}, true],
+    ['reports the earlier event as lost on a FIFO queue', undefined, true],
     ['reports the earlier event as lost even if the two events are on different Scan pages', { Limit: 1 }, true],
-    ['does not report the earlier event on a standard queue', {}, false],
+    ['does not report the earlier event on a standard queue', undefined, false],
   ] as const)('%s', async ([, paging, fifo]) => {
     const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
     const id = await world.lose({ group: 'g' })
@@ -113,7 +113,8 @@ describe('when a later event of the same group has already run, `verify`', () =>
     await world.deliver({ group: 'g' })
     await pause(world.system, { ...PAY, ...ANN })
     world.skip(LATER - HOUR)
-    const dynamo = through(world.system.dynamo, ({ name }, send) => send(name === 'Scan' ? paging : {}))
+    const { dynamo: whole } = world.system
+    const dynamo = paging ? through(whole, ({ name }, send) => send(name === 'Scan' ? paging : {})) : whole
     expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({
       young: 1,
       events: fifo ? [{ id }] : [],

@@ -158,9 +158,9 @@ describe('`verify --repair`', () => {
     await world.lose({ key: '1' })
     world.skip(LATER)
     let isCounted = false
-    const dynamo = world.dynamoWith(async () => {
-      if (isCounted) await forget(world.system, { source: 'shop', key: '1' }, { by: 'ann', undelivered: true })
-    })
+    const dynamo = world.dynamoWith(
+      () => isCounted && forget(world.system, { source: 'shop', key: '1' }, { by: 'ann', undelivered: true }),
+    )
     const onProgress = (): void => {
       isCounted = true
     }

@@ -9,7 +9,7 @@ import { readWholeState, writeVerifierState } from '../../../../src/ops/verify/d
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
 import { awsError } from '../../../support/faults/faults.ts'
-import { deny, type Request, through } from '../../../support/faults/through.ts'
+import { type Around, deny, type Request, through } from '../../../support/faults/through.ts'
 import { ANN, LATER, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
 import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
@@ -69,16 +69,19 @@ describe('the scheduled `verify` Lambda', () => {
   it('counts each event once despite repeated timeouts and crashes', async () => {
     const world = await startSystemWithVerifier()
     const ids = await loseSome(world, 4)
+    const paged = slow(world).dynamo
     for (const isFatal of [false, true]) {
       let failures = 0
       for (let failing = 1, isWhole = false; !isWhole; failing++) {
         let sent = 0
-        const dynamo = through(slow(world).dynamo, async (_, send) => {
+        const fail: Around = async (_, send) => {
           const n = ++sent
           const answer = isFatal && n > failing ? undefined : await send()
           if (isFatal ? n >= failing : n === failing) throw awsError('TimeoutError')
           return answer
-        })
+        }
+        // The last invocation ends before its fault.
+        const dynamo = through(paged, fail, { mayBeUnmet: true })
         isWhole = (await world.invoke({ dynamo }).catch(() => void failures++)) !== undefined
       }
       expect(failures).toBeGreaterThan(8)
@@ -101,7 +104,8 @@ describe('the scheduled `verify` Lambda', () => {
   it('counts each event once if two invocations run at the same time', async () => {
     const world = await startSystemWithVerifier()
     const ids = await loseSome(world, 7)
-    const twice = () => Promise.all([1, 2].map(() => world.invoke(slow(world), 3 * MINUTE)))
+    const paged = slow(world)
+    const twice = () => Promise.all([1, 2].map(() => world.invoke(paged, 3 * MINUTE)))
     for (let isWhole = false; !isWhole; ) isWhole = (await twice()).some(({ seen }) => seen === undefined)
     await expectLost(world, ids)
   })

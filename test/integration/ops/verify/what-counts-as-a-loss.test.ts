@@ -272,12 +272,12 @@ it("`verify --repair` does not resend a newer event that reuses the lost event's
   const id = await world.lose({ key: '1' })
   world.skip(LATER)
   let step: 'scanning' | 'counted' | 'replaced' = 'scanning'
-  const dynamo = world.dynamoWith(async () => {
-    if (step !== 'counted') return
+  const replace = async (): Promise<void> => {
     step = 'replaced'
     await world.expire(id)
     await world.deliver({ key: '1' })
-  })
+  }
+  const dynamo = world.dynamoWith(() => step === 'counted' && replace())
   const onProgress = (): void => {
     if (step === 'scanning') step = 'counted'
   }

@@ -78,7 +78,7 @@ it('the rate limiter does not queue a new event behind an abandoned backlog, des
 
 it('the rate limiter queues a new event behind the backlog if the check for an abandoned backlog fails', async () => {
   const { faults, wait } = await openIdleLine()
-  faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
+  faults.always('BatchGetItemCommand', { before: networkError() })
   expect(await wait()).toBe(110_000)
 })
 

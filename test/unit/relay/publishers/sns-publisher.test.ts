@@ -11,6 +11,10 @@ function open(options: Partial<SnsPublisherOptions> = {}, topic = createFakeTopi
   return { topic, ...createSnsPublisher({ client: topic.client, topicArn: topic.topicArn, body: 'data', ...options }) }
 }
 
+/** A topic whose rules the test breaks on purpose. */
+const refusingTopic = (maximumMessageSize?: number) =>
+  Object.assign(createFakeTopic('news', maximumMessageSize), { mayRefuse: true })
+
 const ACCEPTED = { status: 'accepted' }
 const refused = (reason: RegExp) => ({ status: 'refused', reason: expect.stringMatching(reason) })
 const messagesOf = (...data: readonly unknown[]) => data.map((one, n) => eventMessage(one, {}, n))
@@ -24,7 +28,7 @@ it('a standard topic gets only the body and the mapped attributes, even for a re
 })
 
 it('the fake topic hides a malformed attribute from filters, and rejects an emoji', async () => {
-  const { client, topicArn: TopicArn, hidden } = createFakeTopic('news')
+  const { client, topicArn: TopicArn, hidden } = refusingTopic()
   const send = (DataType: string, StringValue: string) => {
     const entry = { Id: '0', Message: 'm', MessageAttributes: { a: { DataType, StringValue } } }
     return client.send(new PublishBatchCommand({ TopicArn, PublishBatchRequestEntries: [entry] }))
@@ -44,7 +48,7 @@ it.each([
   [262_144, refused(/MaximumMessageSize/)],
   [1_048_576, ACCEPTED],
 ])('an event above 256 KiB with its attributes goes alone to a topic with a limit of %i', async (limit, outcome) => {
-  const publisher = open({ attributes: { event: 'type' } }, createFakeTopic('news', limit))
+  const publisher = open({ attributes: { event: 'type' } }, refusingTopic(limit))
   const messages = messagesOf('a', 'b', randomBytes(131_070).toString('hex'), 'c')
   const entries = messages.map((message) => ({ ...message, bytes: publisher.sizeOf(message) }))
   const outcomes = await Promise.all(planRequests(entries, publisher).requests.map((some) => publisher.publish(some)))
@@ -52,7 +56,7 @@ it.each([
 })
 
 it('a batch is resent one by one to a topic with a lower limit', async () => {
-  const { publish, topic } = open({}, createFakeTopic('news', 1024))
+  const { publish, topic } = open({}, refusingTopic(1024))
   expect(await publish(messagesOf('a'.repeat(600), 'b'.repeat(600)))).toEqual([ACCEPTED, ACCEPTED])
   expect(topic.requests).toEqual([2, 1, 1])
 })
@@ -81,7 +85,9 @@ it.each([
   ['arn:aws:sns:us-east-1:111111111111:news', 'InvalidParameter'],
   ['arn:aws:sns:eu-west-1:111111111111:gone', 'NotFound'],
 ])('the wrong topic %s is an outage', async (topicArn, reason) => {
-  expect(await open({ topicArn }).publish(messagesOf('a', 'b'))).toEqual(Array(2).fill({ status: 'failed', reason }))
+  expect(await open({ topicArn }, refusingTopic()).publish(messagesOf('a', 'b'))).toEqual(
+    Array(2).fill({ status: 'failed', reason }),
+  )
 })
 
 /** A client of the SDK that gets this XML for each request. */
