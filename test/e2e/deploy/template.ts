@@ -25,7 +25,7 @@ export const STACK = 'shop-outbox'
 const SYSTEM = ['--system', STACK]
 export const LINT = 'cfn-lint --regions us-east-1 eu-central-1 cn-north-1 us-gov-west-1 -- infra/template.json'
 /** The last release that knows nothing of functions that another tool deploys. */
-export const RELEASE = '4fcef0a'
+export const RELEASE = '0.2.0'
 
 /** Follows the page in a folder of the shop: a template with its consumer's function moves to the Serverless Framework. */
 export async function deployTemplate(folder: string): Promise<void> {

@@ -14,7 +14,7 @@ import { dynamo, lambda, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
 import { removeStack, untilTableRests } from './things.ts'
 
-const RELEASE = 'a141603'
+const RELEASE = '0.1.0-second-build'
 const STACK = 'Upgraded'
 const SYSTEM = ['--system', STACK]
 const APP = join(import.meta.dirname, 'upgrade-app.ts')

@@ -32,7 +32,7 @@ function fieldsOf(value: unknown, path = ''): string[] {
   )
 }
 
-it.each(programsSince('cf28da9'))(
+it.each(programsSince('0.1.0-first-build'))(
   "the CLI's --json output still has every field that release %s printed",
   async (release) => {
     const isSince = (first: Release): boolean => since(first).includes(release)
@@ -50,7 +50,7 @@ it.each(programsSince('cf28da9'))(
     })
     await aws.startRelay({ queue, logger })
     aws.startConsumer({ queue, consumer })
-    const events = [order('a'), ...(isSince('4fcef0a') ? [order('g1', { group: 'ann' })] : [])]
+    const events = [order('a'), ...(isSince('0.2.0') ? [order('g1', { group: 'ann' })] : [])]
     await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events })
     await aws.idle({ timeoutMs: 60_000 })
 
@@ -72,12 +72,12 @@ it.each(programsSince('cf28da9'))(
       const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
       // With `--yes`, the old release's run changes the data before the current version runs, so their exit codes are not
       // compared.
-      return isSince('1dce0ea') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
+      return isSince('0.1.0-third-build') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
     }
     for (const line of [
       ...LINES,
-      ...(isSince('1dce0ea') ? SINCE_1DCE0EA : []),
-      ...(isSince('4fcef0a') ? SINCE_4FCEF0A : []),
+      ...(isSince('0.1.0-third-build') ? SINCE_1DCE0EA : []),
+      ...(isSince('0.2.0') ? SINCE_4FCEF0A : []),
     ]) {
       const [old, now] = [await print(release, line), await print('main', line)]
       expect
@@ -90,14 +90,17 @@ it.each(programsSince('cf28da9'))(
   },
 )
 
-it.each(programsSince('a141603'))('the web console still has every HTTP route of release %s', async (release) => {
-  const routesOf = async (version: Release | 'main'): Promise<string[]> => {
-    const { createConsoleApp } = await load(version, 'src/console/app.ts')
-    const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }
-    const { routes } = createConsoleApp({ system, dev: {} })
-    return routes.map(({ method, path }: Record<string, string>) => `${method} ${path}`)
-  }
-  const old = await routesOf(release)
-  expect(old).toContain('POST /api/redrive')
-  expect(await routesOf('main')).toEqual(expect.arrayContaining(old))
-})
+it.each(programsSince('0.1.0-second-build'))(
+  'the web console still has every HTTP route of release %s',
+  async (release) => {
+    const routesOf = async (version: Release | 'main'): Promise<string[]> => {
+      const { createConsoleApp } = await load(version, 'src/console/app.ts')
+      const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }
+      const { routes } = createConsoleApp({ system, dev: {} })
+      return routes.map(({ method, path }: Record<string, string>) => `${method} ${path}`)
+    }
+    const old = await routesOf(release)
+    expect(old).toContain('POST /api/redrive')
+    expect(await routesOf('main')).toEqual(expect.arrayContaining(old))
+  },
+)

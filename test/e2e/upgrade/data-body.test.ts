@@ -5,7 +5,7 @@ import { context, createWorld, logger, MINUTE, order } from './world.ts'
 
 const PAYLOADS = [{ name: 'Müller & Söhne', lines: [1, null] }, '<order id="7"/>', 0]
 
-it.each(programsSince('8a120234'))(
+it.each(programsSince('0.6.0'))(
   "a route with body: 'data' sends the same messages as in release %s",
   async (release) => {
     const { deploy, clock } = await createWorld(release)

@@ -8,7 +8,7 @@ const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' }
 const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
 
 const UPGRADES = RELEASES.map((release) => [release, 'main'] as const)
-const ROLLBACKS = since('a141603').map((release) => ['main', release] as const)
+const ROLLBACKS = since('0.1.0-second-build').map((release) => ['main', release] as const)
 
 const CHANGES = onDatabases([...UPGRADES, ...ROLLBACKS])
 
@@ -197,28 +197,31 @@ describe.each(CHANGES)('data written by version %s and read by version %s, on %s
     expect(finished('mail')).toEqual(['first', 'second'])
   })
 
-  it.runIf(from !== 'cf28da9')('scheduled events are delivered when due, unless they were canceled', async () => {
-    const { old, now, clock, finished } = await start()
-    const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
-    const cancel = (...keys: string[]) => ({ cancels: keys.map((key) => ({ source: 'shop', key })) })
-    const keyed = order('keyed', { key: 'keyed', group: 'ann' })
-    await old.write(later('kept'), later('a'), later('b'), keyed)
-    await old.outbox.transact(cancel('a', 'unwritten'))
-    expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
-    await now.write(later('unwritten'))
-    expect(await now.write(keyed)).toMatchObject({ duplicate: true })
-    await now.deliver()
-    expect(finished('mail')).toEqual(['keyed'])
-    clock.skip(60 * MINUTE)
-    await now.deliver()
-    expect(finished('mail')).toEqual(['keyed', 'kept'])
-  })
+  it.runIf(from !== '0.1.0-first-build')(
+    'scheduled events are delivered when due, unless they were canceled',
+    async () => {
+      const { old, now, clock, finished } = await start()
+      const later = (key: string) => order(key, { key, deliverAt: new Date(clock.now() + 60 * MINUTE) })
+      const cancel = (...keys: string[]) => ({ cancels: keys.map((key) => ({ source: 'shop', key })) })
+      const keyed = order('keyed', { key: 'keyed', group: 'ann' })
+      await old.write(later('kept'), later('a'), later('b'), keyed)
+      await old.outbox.transact(cancel('a', 'unwritten'))
+      expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
+      await now.write(later('unwritten'))
+      expect(await now.write(keyed)).toMatchObject({ duplicate: true })
+      await now.deliver()
+      expect(finished('mail')).toEqual(['keyed'])
+      clock.skip(60 * MINUTE)
+      await now.deliver()
+      expect(finished('mail')).toEqual(['keyed', 'kept'])
+    },
+  )
 })
 
-describe('events written by the old release cf28da9', () => {
+describe('events written by the old release 0.1.0-first-build', () => {
   it('are detected as duplicates when written again with the same group and sequence number', async () => {
-    const { deploy } = await createWorld('cf28da9')
-    const [old, now] = [await deploy('cf28da9'), await deploy('main')]
+    const { deploy } = await createWorld('0.1.0-first-build')
+    const [old, now] = [await deploy('0.1.0-first-build'), await deploy('main')]
     const version = (sequence: number, name = 'a') => order(name, { group: 'ann', sequence })
     const { events } = await old.write(version(1))
     expect(await now.write(version(1))).toMatchObject({ duplicate: true, events: [{ id: events[0].id, sequence: 1 }] })
@@ -227,8 +230,8 @@ describe('events written by the old release cf28da9', () => {
   })
 
   it('can be replayed to a single handler in a current-version polling worker', async () => {
-    const { deploy, system, clock, finished } = await createWorld('cf28da9')
-    const [old, now] = [await deploy('cf28da9'), await deploy('main')]
+    const { deploy, system, clock, finished } = await createWorld('0.1.0-first-build')
+    const [old, now] = [await deploy('0.1.0-first-build'), await deploy('main')]
     await old.forWorkers.transact({ events: [order('a')] })
     await old.work()
     clock.skip(MINUTE)
@@ -238,8 +241,12 @@ describe('events written by the old release cf28da9', () => {
   })
 
   it('are not handled twice across two successive upgrades', async () => {
-    const { deploy, troubles, finished, runs } = await createWorld('cf28da9')
-    const [first, second, now] = [await deploy('cf28da9'), await deploy('a141603'), await deploy('main')]
+    const { deploy, troubles, finished, runs } = await createWorld('0.1.0-first-build')
+    const [first, second, now] = [
+      await deploy('0.1.0-first-build'),
+      await deploy('0.1.0-second-build'),
+      await deploy('main'),
+    ]
     troubles.set('failed', 'retry').set('dead', 'dead').set('twice', 'dead')
     await first.write(order('twice'))
     await first.deliver()

@@ -5,25 +5,25 @@ import type { Release } from '../../support/project/released.ts'
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
-  '16460469': [],
-  '8a120234': [],
-  b1071db1: [],
-  '215d6e04': [],
-  '5cf58866': [],
-  '77254eac': [],
-  '3286c19d': [],
-  '104a9d31': [],
-  '5e2dbe5b': [],
-  '703e9abe': [],
-  e3b06db5: [],
-  ac1fe2be: [],
-  '78e3788e': [],
-  '4c754112': [],
-  fdd27bdf: [],
-  '4fcef0a': [],
-  '1dce0ea': [],
-  a141603: [],
-  cf28da9: [
+  '0.16.1': [],
+  '0.16.0': [],
+  '0.15.0': [],
+  '0.14.0': [],
+  '0.13.0': [],
+  '0.12.0': [],
+  '0.11.0': [],
+  '0.10.0': [],
+  '0.9.0': [],
+  '0.8.0': [],
+  '0.7.0': [],
+  '0.6.0': [],
+  '0.5.0': [],
+  '0.4.0': [],
+  '0.3.0': [],
+  '0.2.0': [],
+  '0.1.0-third-build': [],
+  '0.1.0-second-build': [],
+  '0.1.0-first-build': [
     // One value cannot be both.
     'ClaimOutcome.status cannot be "wait-alone"',
     'OnceOutcome.status cannot be "wait-alone"',
@@ -33,7 +33,8 @@ export const DIFFERENCES: Record<Release, string[]> = {
     // Events with random ids have no `life`, and may have no key.
     'Event.key can be undefined',
     'Event.life can be undefined',
-    // The package always sets these. If they were required, objects that a program for a141603 makes would not compile.
+    // The package always sets these. If they were required, objects that a program for 0.1.0-second-build
+    // makes would not compile.
     'DecodedBody.own can be undefined',
     'EventView.handlers.life can be undefined',
     'Handler.type can be undefined',
@@ -49,7 +50,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
     'OutboxDestination.queue is gone',
     // `OutboxBase` is exported only as a type, so every outbox has this method.
     'OutboxDashboardProps.outbox.addProducer is required',
-    // Own ledgers and handlers work through an adapter. Their types are those of a141603.
+    // Own ledgers and handlers work through an adapter. Their types are those of 0.1.0-second-build.
     'Claim.life is gone',
     'Claim.round is required',
     'Claim.runs is required',

@@ -3,7 +3,7 @@ import { load, programsSince } from '../../support/project/released.ts'
 import { killAtEachRequest } from '../../support/setups/ordered-group.ts'
 import { HOUR } from '../../support/setups/wired-shop.ts'
 
-it.for(programsSince('a141603'))(
+it.for(programsSince('0.1.0-second-build'))(
   'a consumer of release %s finishes a batch after a current-version consumer is killed midway',
   async (release) => {
     const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')

@@ -3,15 +3,15 @@ import { bothWaysSince, programsSince, type Untyped } from '../../support/projec
 import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 /**
- * These tests cover stored dead letters, held groups and pauses. Release 1dce0ea was the first to store them in the
- * ledger.
+ * These tests cover stored dead letters, held groups and pauses. Release 0.1.0-third-build was the first to store
+ * them in the ledger.
  */
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 const HOLD = { onDeadLetter: 'hold' }
 const BY = { by: 'bob', reason: 'a test order' }
 
-const CHANGES = onDatabases(bothWaysSince('1dce0ea'))
+const CHANGES = onDatabases(bothWaysSince('0.1.0-third-build'))
 
 describe.each(CHANGES)('ledger data written by version %s and read by version %s, on %s', (from, to, database) => {
   const start = async (mailOptions = {}) => {
@@ -179,7 +179,7 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
   })
 })
 
-describe.each(programsSince('1dce0ea'))('the current version together with release %s', (release) => {
+describe.each(programsSince('0.1.0-third-build'))('the current version together with release %s', (release) => {
   it.each([release, 'main'] as const)(
     'a redrive to a renamed handler can be repeated after a queue purge (redriving version: %s)',
     async (version) => {

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import type { Untyped } from '../../support/project/released.ts'
 import { createWorld, order } from './world.ts'
 
-it('the current `discard --related` stops a fan-out in a consumer of release fdd27bdf', async () => {
+it('the current `discard --related` stops a fan-out in a consumer of release 0.3.0', async () => {
   const world = await createWorld('main')
-  const [old, now] = [await world.deploy('fdd27bdf'), await world.deploy('main')]
+  const [old, now] = [await world.deploy('0.3.0'), await world.deploy('main')]
   const { clock } = world.system
   const sent: string[] = []
   const fan = ({ key }: Untyped, { cursor = 0, commit }: Untyped) => {

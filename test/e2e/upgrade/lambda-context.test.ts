@@ -15,7 +15,7 @@ const withSecret = (more: (context: object) => object) => (consumer: Untyped) =>
     Object.assign(context, { stripeKey: 'sk_secret' }, more(context))
   })
 
-describe.each(['4c754112', 'main'] as const)('code written for release 4c754112, running on version %s', (version) => {
+describe.each(['0.4.0', 'main'] as const)('code written for release 0.4.0, running on version %s', (version) => {
   it.each([
     ['a secret', () => ({})],
     ['a secret and a cycle', (context: object) => ({ context })],
@@ -55,7 +55,7 @@ describe.each(['4c754112', 'main'] as const)('code written for release 4c754112,
   })
 })
 
-it.each(['16460469', 'main'] as const)('in version %s, a copy of `ctx` has `lambdaContext`', async (version) => {
+it.each(['0.5.0', 'main'] as const)('in version %s, a copy of `ctx` has `lambdaContext`', async (version) => {
   const shop = await open(
     version,
     withSecret(() => ({})),

@@ -5,13 +5,13 @@ import { largeTables, openTable } from '../../model/verify/large-tables.ts'
 import { ON_DEMAND, openLargeWorld, SMALL_LEDGER } from '../../model/verify/large-world.ts'
 import { load } from '../../support/project/released.ts'
 
-/* Release e3b06db5 searches a group from its oldest row, and stores no position of that search. */
+/* Release 0.15.0 searches a group from its oldest row, and stores no position of that search. */
 
 const LONG = { timeout: 600_000 }
-const open = (version: 'main' | 'e3b06db5') => load(version, 'src/ops/verify/verify.ts', 'src/ops/verify/verifier.ts')
+const open = (version: 'main' | '0.15.0') => load(version, 'src/ops/verify/verify.ts', 'src/ops/verify/verifier.ts')
 
-it.for([5, 100])('`verify` has the result of release e3b06db5 at %i ms a request', LONG, async (latencyMs) => {
-  const { verify } = await open('e3b06db5')
+it.for([5, 100])('`verify` has the result of release 0.15.0 at %i ms a request', LONG, async (latencyMs) => {
+  const { verify } = await open('0.15.0')
   await fc.assert(
     fc.asyncProperty(largeTables, async (table) => {
       const { world, lost } = await openTable(table)
@@ -25,7 +25,7 @@ it.for([5, 100])('`verify` has the result of release e3b06db5 at %i ms a request
 
 it('a scan finds every loss if the release and the page size change between its invocations', LONG, async () => {
   const turn = fc.record({
-    version: fc.constantFrom('main', 'e3b06db5'),
+    version: fc.constantFrom('main', '0.15.0'),
     workMs: fc.constantFrom(3000, 8000, 20_000),
     readCapacity: fc.constantFrom(25, 60),
   })
@@ -46,7 +46,7 @@ it('a scan finds every loss if the release and the page size change between its 
 })
 
 it('a position from before a rollback is not used for the group that the scan has reached since', LONG, async () => {
-  const { runVerifier } = await open('e3b06db5')
+  const { runVerifier } = await open('0.15.0')
   const world = await openLargeWorld({ isPaused: true })
   world.add('first', 'dead')
   world.add('first', 'young', 2000)
@@ -62,8 +62,8 @@ it('a position from before a rollback is not used for the group that the scan ha
   expect(await world.recorded()).toEqual(lost)
 })
 
-it('release e3b06db5 concludes a scan whose final recheck has run out of time', LONG, async () => {
-  const { runVerifier } = await open('e3b06db5')
+it('release 0.15.0 concludes a scan whose final recheck has run out of time', LONG, async () => {
+  const { runVerifier } = await open('0.15.0')
   const world = await openLargeWorld()
   const backlog = world.add('g', 'unfinished', 5000)
   const lost = world.add('other', 'unfinished')

@@ -4,14 +4,14 @@ import { createWorld, MINUTE, order } from './world.ts'
 
 /**
  * The older releases that are tested side by side with the current version. This file also tests a rollback to release
- * a141603, with data from features that it lacks.
+ * 0.1.0-second-build, with data from features that it lacks.
  */
 
-const BESIDE = programsSince('a141603')
+const BESIDE = programsSince('0.1.0-second-build')
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 
-async function start(mailOptions = {}, release: Release = 'a141603') {
+async function start(mailOptions = {}, release: Release = '0.1.0-second-build') {
   const world = await createWorld('main')
   return { ...world, old: await world.deploy(release), now: await world.deploy('main', mailOptions) }
 }
@@ -50,7 +50,7 @@ it.each(BESIDE)(
 )
 
 describe('a dead letter stored by the current version', () => {
-  it('can be redriven after failing again in a consumer of release a141603', async () => {
+  it('can be redriven after failing again in a consumer of release 0.1.0-second-build', async () => {
     const { old, now, troubles, sqs, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -66,7 +66,7 @@ describe('a dead letter stored by the current version', () => {
     expect(await now.deadLetters()).toEqual([])
   })
 
-  it('is skipped by a consumer of release a141603 once it has been discarded', async () => {
+  it('is skipped by a consumer of release 0.1.0-second-build once it has been discarded', async () => {
     const { old, now, troubles, sqs, system, finished } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -81,7 +81,7 @@ describe('a dead letter stored by the current version', () => {
     expect(finished('mail')).toEqual([])
   })
 
-  it('is erased by the current `forget`, but not by the `forget` of release a141603', async () => {
+  it('is erased by the current `forget`, but not by the `forget` of release 0.1.0-second-build', async () => {
     const { old, now, troubles, system } = await start()
     troubles.set('a', 'dead')
     await now.write(order('a'))
@@ -95,7 +95,7 @@ describe('a dead letter stored by the current version', () => {
   })
 })
 
-describe('after a rollback to the old release a141603', () => {
+describe('after a rollback to the old release 0.1.0-second-build', () => {
   it('events postponed by `pause` or `retryLater()` are handled once', async () => {
     const { old, now, troubles, system, finished } = await start()
     troubles.set('waits', now.api.retryLater({ seconds: 600 }))

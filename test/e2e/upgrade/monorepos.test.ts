@@ -19,13 +19,13 @@ type Monorepo = { has: string; release: Release; files: Files; name: string; war
 const MONOREPOS: Monorepo[] = [
   {
     has: 'two decorator styles',
-    release: '4c754112',
+    release: '0.4.0',
     files: { 'app/tsconfig.json': DECORATORS, 'lib/tsconfig.json': {}, 'lib/name.ts': SOURCES.standard },
     name: 'app-standard',
   },
   {
     has: 'two JSX runtimes',
-    release: '4c754112',
+    release: '0.4.0',
     files: {
       ...jsxRuntime('preact'),
       'tsconfig.json': jsx('preact'),
@@ -36,20 +36,20 @@ const MONOREPOS: Monorepo[] = [
   },
   {
     has: 'an old target in one package, and class fields in another',
-    release: '4c754112',
+    release: '0.4.0',
     files: { 'app/tsconfig.json': tsconfig({ target: 'es2020' }), 'lib/name.ts': SOURCES.field },
     name: 'app-field',
   },
   {
     has: 'legacy decorators that only the root enables',
-    release: '4c754112',
+    release: '0.4.0',
     files: { 'tsconfig.json': DECORATORS, 'lib/tsconfig.json': {}, 'lib/name.ts': SOURCES.legacy },
     name: 'app-legacy',
     warns: true,
   },
   {
     has: 'an alias that works only as the root defines it',
-    release: '4c754112',
+    release: '0.4.0',
     files: {
       'tsconfig.json': tsconfig({ paths: { own: ['./lib/name.ts'] } }),
       'app/tsconfig.json': tsconfig({ paths: { own: ['./browser.ts'] } }),
@@ -62,7 +62,7 @@ const MONOREPOS: Monorepo[] = [
   },
   {
     has: "legacy decorators that only the consumer's package enables",
-    release: '16460469',
+    release: '0.5.0',
     files: { 'app/tsconfig.json': DECORATORS, 'app/name.tsx': SOURCES.parameter, 'lib/name.ts': SOURCES.legacy },
     name: 'parameter-legacy',
     warns: true,

@@ -8,10 +8,10 @@ import { event } from '../../support/any-event.ts'
 import { load, type Untyped } from '../../support/project/released.ts'
 
 const FILES = ['src/index.ts', 'src/relay/index.ts']
-const [released, main] = [await load('a141603', ...FILES), await load('main', ...FILES)]
+const [released, main] = [await load('0.1.0-second-build', ...FILES), await load('main', ...FILES)]
 const where = { tableName: 'outbox', region: 'us-east-1' }
 
-it('the current version writes the same outbox rows as release a141603', async () => {
+it('the current version writes the same outbox rows as release 0.1.0-second-build', async () => {
   const rowsOf = async ({ createOutbox }: Untyped, given: object, delivery: string) => {
     const dynamo = createFakeDynamo()
     const clock = { ...createManualClock(1_800_000_000_000), id: () => 'the-id' }
@@ -31,7 +31,7 @@ it('the current version writes the same outbox rows as release a141603', async (
   )
 })
 
-it('the current sweeper sends events that release a141603 skipped for an unsupported key, group or source', async () => {
+it('the current sweeper sends events that release 0.1.0-second-build skipped for an unsupported key, group or source', async () => {
   const dynamo = createFakeDynamo()
   const names = [{ key: 'zoë' }, { key: 'a b' }, { group: 'g'.repeat(129) }, { source: '/billing' }, { source: 'A B' }]
   const events = [{ key: 'zoë 2', group: 'plain' }, ...names].map((more, data) => ({

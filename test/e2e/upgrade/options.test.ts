@@ -16,7 +16,7 @@ const config = { stage: 'blue' }
 beforeEach(() => void vi.spyOn(console, 'warn').mockReturnValue())
 afterEach(() => void vi.restoreAllMocks())
 
-it.each(['cf28da9', 'main'] as const)(
+it.each(['0.1.0-first-build', 'main'] as const)(
   'the CDK constructs of version %s ignore an unknown property in their props',
   async (version) => {
     const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
@@ -29,7 +29,7 @@ it.each(['cf28da9', 'main'] as const)(
   },
 )
 
-describe.each(['a141603', 'main'] as const)('an unknown option in version %s', (version) => {
+describe.each(['0.1.0-second-build', 'main'] as const)('an unknown option in version %s', (version) => {
   it('is rejected by `redrive`, but ignored by harmless functions such as listDeadLetters', async () => {
     const { deploy, system } = await createWorld(version)
     const { api } = await deploy(version)
@@ -41,7 +41,7 @@ describe.each(['a141603', 'main'] as const)('an unknown option in version %s', (
   })
 })
 
-it.each(['4fcef0a', 'main'] as const)(
+it.each(['0.2.0', 'main'] as const)(
   'a truthy string or object turns on a boolean option in version %s',
   async (version) => {
     const { deploy, system, troubles } = await createWorld(version)
@@ -61,27 +61,24 @@ it.each(['4fcef0a', 'main'] as const)(
   },
 )
 
-// Version 0.14.0 (703e9abe) ignored this getter, and discarded the event.
-it.each(['5e2dbe5b', 'main'] as const)(
-  '`discardRelated` of version %s reads `dryRun` from a getter',
-  async (version) => {
-    const { deploy, system, troubles } = await createWorld(version)
-    const { api, write, deliver, deadLetters } = await deploy(version)
-    troubles.set('a', 'dead')
-    await write(order('a'))
-    await deliver()
-    class Request {
-      by = 'bob'
-      reason = 'test'
-      readonly #isDry = true
-      get dryRun(): boolean {
-        return this.#isDry
-      }
+// Version 0.14.0 ignored this getter, and discarded the event.
+it.each(['0.13.0', 'main'] as const)('`discardRelated` of version %s reads `dryRun` from a getter', async (version) => {
+  const { deploy, system, troubles } = await createWorld(version)
+  const { api, write, deliver, deadLetters } = await deploy(version)
+  troubles.set('a', 'dead')
+  await write(order('a'))
+  await deliver()
+  class Request {
+    by = 'bob'
+    reason = 'test'
+    readonly #isDry = true
+    get dryRun(): boolean {
+      return this.#isDry
     }
+  }
 
-    await api.discardRelated(system, { source: 'shop', key: 'a' }, new Request())
-    expect(await deadLetters()).toHaveLength(1)
-    await api.discardRelated(system, { source: 'shop', key: 'a' }, { ...new Request() })
-    expect(await deadLetters()).toHaveLength(0)
-  },
-)
+  await api.discardRelated(system, { source: 'shop', key: 'a' }, new Request())
+  expect(await deadLetters()).toHaveLength(1)
+  await api.discardRelated(system, { source: 'shop', key: 'a' }, { ...new Request() })
+  expect(await deadLetters()).toHaveLength(0)
+})

@@ -4,9 +4,9 @@ import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 describe.each([
-  ['4c754112', '4c754112'],
-  ['4c754112', 'main'],
-  ['16460469', 'main'],
+  ['0.4.0', '0.4.0'],
+  ['0.4.0', 'main'],
+  ['0.5.0', 'main'],
   ['main', 'main'],
 ] as const)('with a consumer of version %s, `status` of version %s', (consumer, cli) => {
   it.each([{}, { seconds: 45 }])(

@@ -48,7 +48,7 @@ function storesIn(stack: Stack) {
 }
 
 it.each(RELEASES)('upgrading a stack from release %s replaces no table, index, stream or queue', async (release) => {
-  const context = { 'dynamodb-outbox:indexWithoutId': release === 'cf28da9' }
+  const context = { 'dynamodb-outbox:indexWithoutId': release === '0.1.0-first-build' }
   const [old, now] = [storesIn(await stackOf(release)), storesIn(await stackOf('main', context))]
   expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
   expect(now).toMatchObject(old)
@@ -57,7 +57,7 @@ it.each(RELEASES)('upgrading a stack from release %s replaces no table, index, s
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
 })
 
-it.each(programsSince('1dce0ea'))(
+it.each(programsSince('0.1.0-third-build'))(
   'every resource keeps its logical id in an upgrade from release %s',
   async (release) => {
     const idsOf = async (version: Release | 'main'): Promise<string[]> => {
@@ -70,7 +70,7 @@ it.each(programsSince('1dce0ea'))(
   },
 )
 
-it.each(programsSince('4fcef0a'))(
+it.each(programsSince('0.2.0'))(
   'the scheduled `verify` Lambda keeps its logical ids in an upgrade from release %s',
   async (release) => {
     const idsOf = async (version: Release | 'main'): Promise<string[]> => {
@@ -86,8 +86,8 @@ it.each(programsSince('4fcef0a'))(
 )
 
 it.each([
-  ['a141603', 'cdk/template-stack.ts'],
-  ...programsSince('1dce0ea').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
+  ['0.1.0-second-build', 'cdk/template-stack.ts'],
+  ...programsSince('0.1.0-third-build').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
 ] as const)(
   'the standalone CloudFormation template keeps the tables, queues, parameters and outputs of release %s',
   async (release, file) => {
@@ -101,17 +101,14 @@ it.each([
   },
 )
 
-it.each(WATCHED_ALARMS)(
-  'a CDK app that synthesized in release 4fcef0a still synthesizes: %s',
-  async (_, synthesize) => {
-    for (const version of ['4fcef0a', 'main'] as const) {
-      const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-      expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
-    }
-  },
-)
+it.each(WATCHED_ALARMS)('a CDK app that synthesized in release 0.2.0 still synthesizes: %s', async (_, synthesize) => {
+  for (const version of ['0.2.0', 'main'] as const) {
+    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+    expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
+  }
+})
 
-it.each(since('8a120234'))("the relay reads the stored route of release %s with body: 'data'", async (release) => {
+it.each(since('0.6.0'))("the relay reads the stored route of release %s with body: 'data'", async (release) => {
   const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
   const event = { specversion: '1.0', id: 'a', source: 'shop', type: 'paid', data: 'text' }
   const sizeIn = async (version: Release | 'main', more: object): Promise<number> => {
@@ -128,7 +125,7 @@ it.each(since('8a120234'))("the relay reads the stored route of release %s with 
 it('a relay that was rolled back refuses to start, rather than send without mapped attributes', async () => {
   const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
   const routes = [{ to: [{ ...queue, attributes: '{"event":"type"}' }] }]
-  const old = await load('8a120234', 'functions/runtime/destinations.ts')
+  const old = await load('0.6.0', 'functions/runtime/destinations.ts')
   expect(() => old.connectRoutes(routes)).toThrow('"attributes" is not an option')
   expect((await load('main', 'functions/runtime/destinations.ts')).connectRoutes(routes)).toHaveLength(1)
 })

@@ -35,7 +35,7 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   })
 }
 
-describe.each(programsSince('cf28da9'))('code written for release %s', (release) => {
+describe.each(programsSince('0.1.0-first-build'))('code written for release %s', (release) => {
   it('sees no breaking type changes other than the known ones', async () => {
     expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
   })

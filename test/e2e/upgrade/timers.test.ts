@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { bothWaysSince, type Untyped } from '../../support/project/released.ts'
 import { context, createWorld, logger, MINUTE, onDatabases, order } from './world.ts'
 
-/** Tests named timers and the SQS messages that the relay sends to itself. Release 1dce0ea introduced both. */
+/** Tests named timers and the SQS messages that the relay sends to itself. Both came with 0.1.0-third-build. */
 
-const CHANGES = onDatabases(bothWaysSince('1dce0ea'))
+const CHANGES = onDatabases(bothWaysSince('0.1.0-third-build'))
 
 describe.each(CHANGES)('after a change from version %s to version %s, on %s', (from, to, database) => {
   const start = async () => {

@@ -5,10 +5,10 @@ import { through } from '../../support/faults/through.ts'
 import { bothWaysSince, load, type Release } from '../../support/project/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
-/** Sets up a system on release 4fcef0a in which three events of one group were lost in a queue purge. */
+/** Sets up a system on release 0.2.0 in which three events of one group were lost in a queue purge. */
 async function open() {
-  const world = await createWorld('4fcef0a')
-  const old = await world.deploy('4fcef0a')
+  const world = await createWorld('0.2.0')
+  const old = await world.deploy('0.2.0')
   await old.write(order('first'))
   await old.deliver()
   await old.write(...['a', 'b', 'c'].map((name) => order(name, { group: 'g' })))
@@ -27,7 +27,7 @@ async function open() {
   return { ...world, invoke }
 }
 
-it.for(bothWaysSince('4fcef0a'))(
+it.for(bothWaysSince('0.2.0'))(
   "the scheduled `verify` Lambda resumes a scan from another version's checkpoint (versions %s and %s)",
   async (versions) => {
     const { invoke } = await open()
@@ -38,7 +38,7 @@ it.for(bothWaysSince('4fcef0a'))(
   },
 )
 
-it('the scheduled `verify` Lambda of release 4fcef0a counts all lost events recorded by the current version', async () => {
+it('the scheduled `verify` Lambda of release 0.2.0 counts all lost events recorded by the current version', async () => {
   const { invoke, system, clock } = await open()
   await invoke('main')
   const checked = checkSystem('test', system)
@@ -47,7 +47,7 @@ it('the scheduled `verify` Lambda of release 4fcef0a counts all lost events reco
   const expired = Array.from({ length: 1040 }, (_, n) => ({ ...loss, id: `event-${n}`, expires: 0 }))
   const losses = { listed: [...stored.state.losses.listed, ...expired], counted: [] }
   await writeVerifierState(checked, stored, { ...stored.state, losses })
-  expect(await invoke('4fcef0a')).toMatchObject({ unaccounted: 1043 })
+  expect(await invoke('0.2.0')).toMatchObject({ unaccounted: 1043 })
   clock.skip(24 * 60 * MINUTE)
-  for (const version of ['4fcef0a', 'main'] as const) expect(await invoke(version)).toMatchObject({ unaccounted: 1043 })
+  for (const version of ['0.2.0', 'main'] as const) expect(await invoke(version)).toMatchObject({ unaccounted: 1043 })
 })

@@ -11,8 +11,8 @@ import { commandName } from '../../support/services/fast-client.ts'
 import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 async function open() {
-  const world = await createWorld('1dce0ea')
-  const [old, now] = [await world.deploy('1dce0ea'), await world.deploy('main')]
+  const world = await createWorld('0.1.0-third-build')
+  const [old, now] = [await world.deploy('0.1.0-third-build'), await world.deploy('main')]
   const check = (options: VerifyOptions = {}, dynamo = world.system.dynamo) => {
     world.clock.skip(7 * 60 * MINUTE)
     return verify({ ...world.system, dynamo }, { onEstimate: () => true, ...options })
@@ -20,14 +20,14 @@ async function open() {
   return { ...world, old, now, check }
 }
 
-it('`verify` reports events sent by release 1dce0ea as unknown, because their destinations were not recorded', async () => {
+it('`verify` reports events sent by release 0.1.0-third-build as unknown, because their destinations were not recorded', async () => {
   const { old, check } = await open()
   await old.write(order('a'), order('b', { group: 'g' }))
   await old.deliver()
   expect(await check()).toMatchObject({ checked: 0, unaccounted: 0, unknownBecause: { 'not-recorded': 2 } })
 })
 
-it('`verify` can resend a lost event to a consumer of release 1dce0ea', async () => {
+it('`verify` can resend a lost event to a consumer of release 0.1.0-third-build', async () => {
   const { old, now, check, sqs, finished } = await open()
   await old.write(order('a'))
   await now.sweep()
@@ -65,10 +65,10 @@ it('`verify` reports a ledger table as unchecked if access to it is denied', asy
   })
 })
 
-it('`verify` works with the IAM policies that release 1dce0ea deployed', async () => {
+it('`verify` works with the IAM policies that release 0.1.0-third-build deployed', async () => {
   const { now, check, system, sqs, ledgerTable, finished } = await open()
   const stack = new Stack(createApp(), 'Stack')
-  const outbox = new (await load('1dce0ea', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
+  const outbox = new (await load('0.1.0-third-build', 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
   const consumer = outbox.addConsumer('Shop', { handler: someFunction(stack) })
   const operator = new User(stack, 'Operator')
   for (const part of [outbox, consumer]) part.grantOperate(operator)
@@ -115,10 +115,10 @@ it('`verify` works with the IAM policies that release 1dce0ea deployed', async (
 })
 
 /**
- * Tests the records that `verify` relies on, which release 4fcef0a introduced: each consumer's handler list, where each
+ * Tests the records that `verify` relies on, which release 0.2.0 introduced: each consumer's handler list, where each
  * row was sent, repairs, accepted losses and the verifier's state.
  */
-const CHANGES = onDatabases(bothWaysSince('4fcef0a'))
+const CHANGES = onDatabases(bothWaysSince('0.2.0'))
 
 describe.each(CHANGES)('data written by version %s and verified by version %s, on %s', (from, to, database) => {
   /** Sets up two events: `a` was handled, and `b` was lost in a queue purge. */

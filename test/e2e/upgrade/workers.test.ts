@@ -6,7 +6,7 @@ import { upTo } from '../../support/up-to.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', undefined, undefined]
 
-it.each(programsSince('b1071db1').flatMap((release) => [1, 2, 3].map((seed) => [release, seed] as const)))(
+it.each(programsSince('0.7.0').flatMap((release) => [1, 2, 3].map((seed) => [release, seed] as const)))(
   'workers and claimers of %s share a table with current ones, and handle each event once and in order (seed %i)',
   async (release, seed) => {
     const kit = openWiredWorkers()

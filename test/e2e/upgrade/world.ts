@@ -50,7 +50,7 @@ type Change = readonly [from: Release | 'main', to: Release | 'main']
  * repeats the upgrades from the oldest and the newest release.
  */
 export function onDatabases(changes: readonly Change[]): (readonly [...Change, Database])[] {
-  const repeated = changes.filter(([from]) => firstAndNewest('cf28da9').some((release) => release === from))
+  const repeated = changes.filter(([from]) => firstAndNewest('0.1.0-first-build').some((release) => release === from))
   return [
     ...changes.map((change) => [...change, 'the fake DynamoDB'] as const),
     ...repeated.map((change) => [...change, 'a DynamoDB emulator'] as const),
@@ -92,7 +92,7 @@ export async function createWorld(creator: Release | 'main', database: Database 
 
   /** `mailOptions`: the options of the handler `mail`. */
   async function deploy(version: Release | 'main', mailOptions: object = {}) {
-    const folders = ['', 'relay/', 'consumer/', 'ops/', ...(version === 'cf28da9' ? [] : ['worker/'])]
+    const folders = ['', 'relay/', 'consumer/', 'ops/', ...(version === '0.1.0-first-build' ? [] : ['worker/'])]
     const api = await load(version, ...folders.map((folder) => `src/${folder}index.ts`))
     const handle =
       (handler: string) =>
@@ -110,7 +110,7 @@ export async function createWorld(creator: Release | 'main', database: Database 
     ]
     const table = { client, tableName: outboxTable, clock }
     const outbox = api.createOutbox(table)
-    const forWorkers = api.createOutbox({ ...table, delivery: version === 'cf28da9' ? 'pull' : 'worker' })
+    const forWorkers = api.createOutbox({ ...table, delivery: version === '0.1.0-first-build' ? 'pull' : 'worker' })
     const ledger = api.createLedger({ client, tableName: ledgerTable, clock })
     const app = { name: 'shop', ledger, handlers, logger, clock }
     const queue = api.createSqsQueue({ client: sqs.client, ...queues })
@@ -135,7 +135,7 @@ export async function createWorld(creator: Release | 'main', database: Database 
       }
     }
     const startWorker = (options: object) =>
-      version === 'cf28da9'
+      version === '0.1.0-first-build'
         ? api.runPullWorker({
             ...options,
             pull: forWorkers.pull({ source: 'shop', workerId: 'w', leaseSeconds: 300, logger }),

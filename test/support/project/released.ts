@@ -8,27 +8,30 @@ import { TRIES_ALL } from '../../model/runs.ts'
 
 export const ROOT = join(import.meta.dirname, '../../..')
 
-/** Oldest first. An object would move a hash that has only digits to the front. */
+/**
+ * The commit of each release, oldest first. Three builds have the version 0.1.0, and docs/operate/upgrading-from-0.1.md
+ * says how they differ.
+ */
 const COMMITS = new Map([
-  ['cf28da9', 'cf28da94700fb10a41010f589020a1bc224f824f'],
-  ['a141603', 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf'],
-  ['1dce0ea', '1dce0ea67a338187965bc3f13a3a32b38f05c8cb'],
-  ['4fcef0a', '4fcef0ae9aa40069df00eb04b5da3f6530d572ac'],
-  ['fdd27bdf', 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241'],
-  ['4c754112', '4c754112e1d154802f35bc50fca9c75e28d7a51d'],
-  ['16460469', '164604695124e5081621c6c0c9a31af80c004bcf'],
-  ['8a120234', '8a120234446956cc48fa4c8fd75cfa23e9a4c043'],
-  ['b1071db1', 'b1071db17606be646e114c4c95b2d5062fd467db'],
-  ['215d6e04', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
-  ['5cf58866', '5cf58866f885b5e1b6197cc64f3a5f37865d3fd1'],
-  ['77254eac', '77254eac671284d55884229b5c254748c0b2c53d'],
-  ['3286c19d', '3286c19d43f4a7a9d12c088aedca4fc2d128a8be'],
-  ['104a9d31', '104a9d31d9dd74b22788377b82fec42203be290f'],
-  ['5e2dbe5b', '5e2dbe5b734b2b0d2590b26e9b9503558dc19ab5'],
-  ['703e9abe', '703e9abec7f4e2566123ada3a2bee8bdec8b41b2'],
-  ['e3b06db5', 'e3b06db5dd5a370e3d1fa482be52abdb4f3186df'],
-  ['ac1fe2be', 'ac1fe2be9b5cb51db3604c702532033fb599205d'],
-  ['78e3788e', '78e3788eba1a875021a2a19e4296ddc94a98114f'],
+  ['0.1.0-first-build', 'cf28da94700fb10a41010f589020a1bc224f824f'],
+  ['0.1.0-second-build', 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf'],
+  ['0.1.0-third-build', '1dce0ea67a338187965bc3f13a3a32b38f05c8cb'],
+  ['0.2.0', '4fcef0ae9aa40069df00eb04b5da3f6530d572ac'],
+  ['0.3.0', 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241'],
+  ['0.4.0', '4c754112e1d154802f35bc50fca9c75e28d7a51d'],
+  ['0.5.0', '164604695124e5081621c6c0c9a31af80c004bcf'],
+  ['0.6.0', '8a120234446956cc48fa4c8fd75cfa23e9a4c043'],
+  ['0.7.0', 'b1071db17606be646e114c4c95b2d5062fd467db'],
+  ['0.8.0', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
+  ['0.9.0', '5cf58866f885b5e1b6197cc64f3a5f37865d3fd1'],
+  ['0.10.0', '77254eac671284d55884229b5c254748c0b2c53d'],
+  ['0.11.0', '3286c19d43f4a7a9d12c088aedca4fc2d128a8be'],
+  ['0.12.0', '104a9d31d9dd74b22788377b82fec42203be290f'],
+  ['0.13.0', '5e2dbe5b734b2b0d2590b26e9b9503558dc19ab5'],
+  ['0.14.0', '703e9abec7f4e2566123ada3a2bee8bdec8b41b2'],
+  ['0.15.0', 'e3b06db5dd5a370e3d1fa482be52abdb4f3186df'],
+  ['0.16.0', 'ac1fe2be9b5cb51db3604c702532033fb599205d'],
+  ['0.16.1', '78e3788eba1a875021a2a19e4296ddc94a98114f'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
@@ -55,10 +58,11 @@ export function folderOf(version: Release | 'main'): string {
   if (version === 'main') return ROOT
   const folder = join(PARENT, version)
   if (existsSync(folder)) return folder
-  const archive = spawnSync('git', ['archive', `${COMMITS.get(version)}`, ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
+  const commit = `${COMMITS.get(version)}`
+  const archive = spawnSync('git', ['archive', commit, ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
   if (archive.status !== 0) {
     throw new Error(
-      `This test needs the commit ${version} from the git history. Run it in a clone, after \`git fetch --unshallow\`.`,
+      `This test needs the commit ${commit} (${version}) from the git history. Run it in a clone, after \`git fetch --unshallow\`.`,
       { cause: archive.error ?? String(archive.stderr) },
     )
   }
@@ -78,7 +82,7 @@ export function folderOf(version: Release | 'main'): string {
 // biome-ignore lint/suspicious/noExplicitAny: the compiler does not see the types of released code
 export type Untyped = any
 
-/** Imports files of a version, and returns all their exports: `load('a141603', 'src/index.ts', 'src/ops/index.ts')`. */
+/** Imports files of a version, and returns all their exports: `load('0.2.0', 'src/index.ts', 'src/ops/index.ts')`. */
 export async function load(version: Release | 'main', ...files: string[]): Promise<Untyped> {
   const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folderOf(version), file)).href)))
   return Object.assign({}, ...modules)
