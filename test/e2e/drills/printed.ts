@@ -28,7 +28,7 @@ function steady(text: string): string {
 
 /**
  * Opens a page that shows commands with their output. `next` types its next such command, and compares the output with the page.
- * `DRILL_RENEW=1 npm run drills -- manual` writes it into the page instead.
+ * If they differ, `DRILL_RENEW=1 npm run drills -- manual` writes the output into the page instead of failing.
  */
 export async function openPrinted(page: string, type: (line: string, code: number) => Promise<{ out: string }>) {
   const file = join(ROOT, page)
@@ -42,6 +42,8 @@ export async function openPrinted(page: string, type: (line: string, code: numbe
       expect(line, `the next command of ${page}`).toMatch(new RegExp(`^${start}`))
       const out = `${asDeployed((await type(line, code)).out).trimEnd()}\n`
       if (!process.env['DRILL_RENEW']) return expect(steady(printed), `${page}: ${line}`).toBe(steady(out))
+      if (steady(printed) === steady(out)) return
+
       let n = 0
       const renew = (block: string, head: string) => (n++ === at ? `${head}${out}\`\`\`` : block)
       await writeFile(file, (await readFile(file, 'utf8')).replace(PRINTED, renew))
