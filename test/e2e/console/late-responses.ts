@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Page, Route } from 'playwright-core'
 import { permanentError } from '../../../src/consumer/index.ts'
-import { DAY, MINUTE } from '../../support/setups/system.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { answer, holdRequest, serveShop } from './deployed.ts'
 import { open, press, say, shows } from './kit.ts'
 

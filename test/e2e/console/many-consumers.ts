@@ -8,7 +8,8 @@ import { pause } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { MINUTE, type Service, startSystem } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { type Service, startSystem } from '../../support/setups/system.ts'
 import { checkAll, examine, open, ROOT, say, shows } from './kit.ts'
 
 const NAMES =

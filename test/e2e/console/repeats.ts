@@ -5,7 +5,8 @@ import type { Page } from 'playwright-core'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { MINUTE, startSystem } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { startSystem } from '../../support/setups/system.ts'
 import { examine, open, ROOT, say, shows } from './kit.ts'
 
 const mails = Array.from({ length: 60 }, (_, n) => ({ source: 'mail', type: 'mail.requested', data: n }))

@@ -5,7 +5,8 @@ import type { Page } from 'playwright-core'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { DAY, MINUTE, startSystem } from '../../support/setups/system.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
+import { startSystem } from '../../support/setups/system.ts'
 import { checkAll, open, press, ROOT, say, shows } from './kit.ts'
 
 /** A new row arrives above the one that the user has chosen. Then a queue is purged. */

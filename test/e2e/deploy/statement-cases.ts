@@ -10,6 +10,7 @@ import { NEVER_DUE, NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
 import { beginRun, wireRelay } from '../../../src/relay/run.ts'
+import { DAY } from '../../support/durations.ts'
 import { keyOfRow, REGION, type RowOptions, unorderedRow } from '../../support/outbox-rows.ts'
 
 /*
@@ -37,7 +38,6 @@ type Handling = { readonly ledger: Ledger; readonly id: string; claim?: Claim; d
 type Step = (handling: Handling) => Promise<{ readonly status: string }>
 
 const NAME = 'check/handler'
-const DAY_MS = 86_400_000
 const event = { source: 'check', type: 'checked', key: 'k', group: 'g', sequence: 1 }
 
 const claim =
@@ -71,7 +71,7 @@ const FOREIGN = { about: undefined }
 /** The last step sends the statement. */
 function inLedger(...steps: readonly Step[]): Prepare {
   return async ({ client, ledgerTable: TableName }, id) => {
-    const clock = { ...systemClock, now: () => systemClock.now() + handling.days * DAY_MS }
+    const clock = { ...systemClock, now: () => systemClock.now() + handling.days * DAY }
     const handling: Handling = {
       ledger: createLedger({ client, tableName: TableName, clock, keepDays: 30 }),
       id,

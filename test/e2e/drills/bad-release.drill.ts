@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest'
 import { type Event, on, permanentError } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import {
   ANY_GROUP,
   BLOCKS,
   createPayments,
   fanOut,
-  HOUR,
   mailsOf,
   openIncident,
   orderOf,

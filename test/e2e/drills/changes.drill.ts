@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { type Handled, type Handler, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { openDrill } from './drill.ts'
 
 /* Drills for the commands of docs/guides/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */

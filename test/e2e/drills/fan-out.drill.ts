@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { openDrill } from './drill.ts'
 
 it('`discard --related` stops all follow-up events of one event, but no unrelated events', async () => {

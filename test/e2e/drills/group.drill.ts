@@ -2,7 +2,7 @@ import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { itemKey, rowKey } from '../../../src/table/row.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { openDrill } from './drill.ts'
 
 const charge = ({ key }: { readonly key?: string }): void => {

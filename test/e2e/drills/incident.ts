@@ -7,14 +7,14 @@ import { type Event, on, permanentError, retryLater } from '../../../src/consume
 import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { quotedIn, REPAIR_PAGES, readSection } from '../../support/project/pages.ts'
-import { MINUTE, type Service } from '../../support/setups/system.ts'
+import type { Service } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 import { openShell } from './paste.ts'
 
 /* What the drills of bad-release.md and of the repair-*.md pages share. The pages use each other's shell blocks. */
 
-export const HOUR = 60 * MINUTE
 /** The text of the four pages. */
 export const page = (await Promise.all(REPAIR_PAGES.map(readSection))).join('\n')
 export const printed = Array.from(page.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Event, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
-import { MINUTE, type Service } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
+import type { Service } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 import { readQuoted } from './quoted.ts'
 

@@ -1,8 +1,8 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
-import { createRecorder, HOUR, LATER } from '../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../support/setups/system.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { createRecorder, LATER } from '../../support/setups/lossy-system.ts'
 import { openDrill } from './drill.ts'
 
 /* Each drill loses events in another way. `verify` names them, and its repair runs these and no others. */

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { on } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { readPages } from '../../support/project/pages.ts'
-import { MINUTE } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 import { openPrinted, PRINTED } from './printed.ts'
 

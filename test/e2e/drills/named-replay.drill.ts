@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import { TURN_REASON_PREFIX } from '../../../src/base/stored-texts.ts'
 import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { deadShard, itemKey } from '../../../src/table/row.ts'
-import { MINUTE } from '../../support/setups/system.ts'
-import { ANY_GROUP, fanOut, HOUR, mailsOf, openIncident, orderOf, page, unpackBeforeAll } from './incident.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { ANY_GROUP, fanOut, mailsOf, openIncident, orderOf, page, unpackBeforeAll } from './incident.ts'
 
 /* Follows docs/operate/repair-duplicates.md. */
 

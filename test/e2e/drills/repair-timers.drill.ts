@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
-import { HOUR, openIncident, unpackBeforeAll } from './incident.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { openIncident, unpackBeforeAll } from './incident.ts'
 
 /* Follows docs/operate/repair-timers.md. */
 

@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest'
 import { type Event, on, permanentError } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/setups/system.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import {
   createPayments,
-  HOUR,
   type Order,
   openIncident,
   orderOf,

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest'
 import { type Pulse, readPulse } from '../../../src/ops/status/status.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/cdk/queue-alarms.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'
 import { createRecorder, LATER } from '../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 
 it('the MessagesStuck alarm fires while a consumer cannot access the ledger table', async () => {

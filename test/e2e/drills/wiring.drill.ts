@@ -2,7 +2,8 @@ import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { replay } from '../../../src/ops/index.ts'
-import { DAY, MINUTE, type Service } from '../../support/setups/system.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
+import type { Service } from '../../support/setups/system.ts'
 import { openDrill } from './drill.ts'
 
 /* Commands that must not report a success that they have not checked. `runs` has `<handler> <key>` for each good run. */

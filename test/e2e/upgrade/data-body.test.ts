@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { programsSince } from '../../support/project/released.ts'
-import { context, createWorld, logger, MINUTE, order } from './world.ts'
+import { context, createWorld, logger, order } from './world.ts'
 
 const PAYLOADS = [{ name: 'Müller & Söhne', lines: [1, null] }, '<order id="7"/>', 0]
 

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { RELEASES, since } from '../../support/project/released.ts'
-import { createWorld, MINUTE, onDatabases, order } from './world.ts'
+import { createWorld, onDatabases, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)

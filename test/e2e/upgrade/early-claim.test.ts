@@ -1,7 +1,7 @@
 import { it } from 'vitest'
+import { HOUR } from '../../support/durations.ts'
 import { load, programsSince } from '../../support/project/released.ts'
 import { killAtEachRequest } from '../../support/setups/ordered-group.ts'
-import { HOUR } from '../../support/setups/wired-shop.ts'
 
 it.for(programsSince('0.1.0-second-build'))(
   'a consumer of release %s finishes a batch after a current-version consumer is killed midway',

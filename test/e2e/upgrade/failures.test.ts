@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { bothWaysSince, programsSince, type Untyped } from '../../support/project/released.ts'
-import { createWorld, MINUTE, onDatabases, order } from './world.ts'
+import { createWorld, onDatabases, order } from './world.ts'
 
 /**
  * These tests cover stored dead letters, held groups and pauses. Release 0.1.0-third-build was the first to store

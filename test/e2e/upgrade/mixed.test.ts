@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { programsSince, type Release } from '../../support/project/released.ts'
-import { createWorld, MINUTE, order } from './world.ts'
+import { createWorld, order } from './world.ts'
 
 /**
  * The older releases that are tested side by side with the current version. This file also tests a rollback to release

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { load } from '../../support/project/released.ts'
-import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 describe.each([

@@ -5,8 +5,9 @@ import { EventBus } from 'aws-cdk-lib/aws-events'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../support/cdk/cdk.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { load, programsSince, type Untyped } from '../../support/project/released.ts'
-import { createWorld, logger, MINUTE, order } from './world.ts'
+import { createWorld, logger, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const namesOf = (claimed: Untyped[]) => claimed.map(({ event }) => event.data.name).sort()

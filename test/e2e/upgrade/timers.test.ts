@@ -1,7 +1,8 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { bothWaysSince, type Untyped } from '../../support/project/released.ts'
-import { context, createWorld, logger, MINUTE, onDatabases, order } from './world.ts'
+import { context, createWorld, logger, onDatabases, order } from './world.ts'
 
 /** Tests named timers and the SQS messages that the relay sends to itself. Both came with 0.1.0-third-build. */
 

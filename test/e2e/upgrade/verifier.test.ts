@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { readWholeState, writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { through } from '../../support/faults/through.ts'
 import { bothWaysSince, load, type Release } from '../../support/project/released.ts'
-import { createWorld, MINUTE, order } from './world.ts'
+import { createWorld, order } from './world.ts'
 
 /** Sets up a system on release 0.2.0 in which three events of one group were lost in a queue purge. */
 async function open() {

@@ -6,9 +6,10 @@ import { describe, expect, it, vi } from 'vitest'
 import { type VerifyOptions, verify } from '../../../src/ops/index.ts'
 import { createApp, someFunction } from '../../support/cdk/cdk.ts'
 import { grantedTo, neededFor } from '../../support/cdk/policies.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { bothWaysSince, load, type Release } from '../../support/project/released.ts'
 import { commandName } from '../../support/services/fast-client.ts'
-import { createWorld, MINUTE, onDatabases, order } from './world.ts'
+import { createWorld, onDatabases, order } from './world.ts'
 
 async function open() {
   const world = await createWorld('0.1.0-third-build')

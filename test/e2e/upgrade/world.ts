@@ -8,11 +8,11 @@ import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { firstAndNewest, load, type Release, type Untyped } from '../../support/project/released.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { fastClient } from '../../support/services/fast-client.ts'
 
-export const MINUTE = 60_000
 export const context = { getRemainingTimeInMillis: () => MINUTE }
 export const logger = { info: () => {}, warn: () => {}, error: () => {} }
 

@@ -5,8 +5,9 @@ import { createOutbox } from '../../../src/index.ts'
 import { readStatus, verify } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { REGION } from '../../support/outbox-rows.ts'
-import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const events = [{ source: 'shop', type: 'order.placed', key: 'a', data: {} }]
 

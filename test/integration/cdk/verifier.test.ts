@@ -20,10 +20,10 @@ import {
   textOf,
 } from '../../support/cdk/cdk.ts'
 import { neededFor, resourceName } from '../../support/cdk/policies.ts'
+import { DAY } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'
 import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
-import { DAY } from '../../support/setups/system.ts'
 
 const withVerify = (verify: boolean): Template =>
   synthesise((stack) => {

@@ -15,7 +15,8 @@ import { readMap } from '../../../src/ops/map/read-map.ts'
 import { checkRoutes } from '../../../src/ops/status/wiring-notes.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
-import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../support/setups/lossy-system.ts'
+import { HOUR } from '../../support/durations.ts'
+import { ANN, createRecorder, LATER, startLossySystem } from '../../support/setups/lossy-system.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
 /** The event types of each handler of one version. */

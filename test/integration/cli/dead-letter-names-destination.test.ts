@@ -3,8 +3,8 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { MINUTE } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

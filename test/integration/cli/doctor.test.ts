@@ -28,6 +28,7 @@ import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
 import { connectCommand, EXIT, resetCommand, runCommand } from '../../support/command-line.ts'
+import { DAY } from '../../support/durations.ts'
 import { serveParameters } from '../../support/setups/system-with-cli.ts'
 import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 
@@ -530,7 +531,6 @@ it('readDeployment returns the duration of the last scheduled `verify` scan, unl
   const read = () =>
     readDeployment(world.system, { name: 'Shop', outboxTable: system.outboxTable ?? '', consumers: [] })
   expect(await read()).toMatchObject({ verifier: undefined, outboxTable: { load: { readCapacity: undefined } } })
-  const DAY = 86_400_000
   for (const [revision, [daysAgo, passDays]] of (
     [
       [1, 0.5],

@@ -4,9 +4,9 @@ import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/handler/define/handler.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { declared } from '../../support/setups/fan-out.ts'
-import { MINUTE } from '../../support/setups/system.ts'
 import { serveParameters, startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: Awaited<ReturnType<typeof startDynamo>>

@@ -8,9 +8,9 @@ import { createPublisher, createSqsPublisher, createSweeper } from '../../../src
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, createWire, refused } from '../../support/faults/wire.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { MINUTE } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

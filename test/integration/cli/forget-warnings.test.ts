@@ -4,9 +4,9 @@ import { pause, resume } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { createFakeTopic } from '../../support/services/fake-topic.ts'
-import { MINUTE } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

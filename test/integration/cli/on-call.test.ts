@@ -5,10 +5,11 @@ import { redrive } from '../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { createFakeQueue } from '../../support/services/fake-queue.ts'
 import { silent } from '../../support/setups/pipeline.ts'
-import { MINUTE, type Service } from '../../support/setups/system.ts'
+import type { Service } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const dynamo = await startDynamo()

@@ -6,9 +6,10 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { pause, readStatus, replay } from '../../../src/ops/index.ts'
 import { sampleOf } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { HARMFUL } from '../../support/project/pages.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { MINUTE, startSystem, type TestSystem } from '../../support/setups/system.ts'
+import { startSystem, type TestSystem } from '../../support/setups/system.ts'
 import { serveParameters, startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

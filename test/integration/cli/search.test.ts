@@ -14,10 +14,11 @@ import { NO_LEDGER } from '../../../src/ops/show/list-retries.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { openGate } from '../../support/faults/slow-aws.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { createRecorder } from '../../support/setups/lossy-system.ts'
-import { DAY, MINUTE, type Service } from '../../support/setups/system.ts'
+import type { Service } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const engine = await startDynamo()

@@ -4,8 +4,8 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { itemKey, rowKey } from '../../../src/table/row.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { DAY } from '../../support/durations.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
-import { DAY } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 const engine = await startDynamo()

@@ -6,7 +6,8 @@ import { readCauses } from '../../../src/ops/find/chain.ts'
 import { readEventById } from '../../../src/ops/find/find-event.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
-import { MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const detailsOf = (shop: WiredShop, query: Record<string, string>, dev?: DevTools) =>
   readEventDetails(checkSystem('console', shop.direct), query, dev)

@@ -7,9 +7,10 @@ import { readHealth } from '../../../src/console/views/health.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { listRetries, type Retry } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { commandName } from '../../support/services/fast-client.ts'
 import { openFanOut } from '../../support/setups/fan-out.ts'
-import { MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const systemOf = (shop: WiredShop) => checkSystem('console', shop.system)

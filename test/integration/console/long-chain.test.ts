@@ -6,8 +6,9 @@ import { findEvents, readLastEvent } from '../../../src/console/views/event-list
 import { on } from '../../../src/handler/define/handler.ts'
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { deny } from '../../support/faults/through.ts'
-import { MINUTE, startSystem } from '../../support/setups/system.ts'
+import { startSystem } from '../../support/setups/system.ts'
 
 const event = (type: string, data: unknown = {}) => ({ source: 'mail', type, data })
 const fail = () => Promise.reject(new Error('No such mailbox'))

@@ -3,7 +3,8 @@ import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { DAY, startSystem } from '../../support/setups/system.ts'
+import { DAY } from '../../support/durations.ts'
+import { startSystem } from '../../support/setups/system.ts'
 
 const fail = () => Promise.reject(new Error('The truck is full'))
 const paid = { source: 'payment', type: 'order.paid', data: {} }

@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, followedBy, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
-import {
-  ANN,
-  DAY,
-  fail,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  type Run,
-  type WiredShop,
-} from '../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 const followUp = ({ event, ctx }: Run) =>

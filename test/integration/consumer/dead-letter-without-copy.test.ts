@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { discard, readStatus, redrive } from '../../../src/ops/index.ts'
 import { ALARM_OPERATION } from '../../../src/table/definition.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const ALARM = asks(ALARM_OPERATION, 'ledger-c')
 const alarms = ({ consumer, operator }: WiredShop) => [...consumer.requests, ...operator.requests].filter(ALARM).length

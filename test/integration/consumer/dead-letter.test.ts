@@ -7,9 +7,10 @@ import { readPartition } from '../../../src/ledger/store/dynamo-reads.ts'
 import { toTombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { DAY } from '../../support/durations.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 import { HELD_MS } from '../../support/setups/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 const EVENT = { group: 'ada', n: 1 }
 

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../src/event/legacy-id.ts'
 import { forget, listRetries, pause, resume } from '../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, type Match, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
 import { COMMIT, type OrderedGroup, openOrderedGroup } from '../../support/setups/ordered-group.ts'
-import { ANN, HOUR, MINUTE } from '../../support/setups/wired-shop.ts'
+import { ANN } from '../../support/setups/wired-shop.ts'
 
 const RETRIES = { handler: { maxAttempts: 100 } }
 const WITHDRAWAL = asks('BatchExecuteStatement', 'withdrawn')

@@ -2,9 +2,10 @@ import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { createLedger, type Ledger, on } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, listRetries, pause, showEvent, verify } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
 import { COMMIT, killAtEachRequest, type OrderedGroup, openOrderedGroup } from '../../support/setups/ordered-group.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, WHY } from '../../support/setups/wired-shop.ts'
+import { ANN, fail, WHY } from '../../support/setups/wired-shop.ts'
 
 const RETRIES = { handler: { maxAttempts: 100 } }
 const SECOND = { source: 'shop', key: '2' }

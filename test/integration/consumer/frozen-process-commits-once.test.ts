@@ -1,16 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { discard, redrive } from '../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, precededBy, refused } from '../../support/faults/wire.ts'
-import {
-  ANN,
-  fail,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  type Run,
-  WHY,
-  type WiredShop,
-} from '../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, type Run, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 

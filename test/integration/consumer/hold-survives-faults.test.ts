@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { encodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { discard, forget, redrive, replay } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -10,17 +11,7 @@ import {
   unanswered,
   type WireFault,
 } from '../../support/faults/wire.ts'
-import {
-  ANN,
-  DAY,
-  entriesRefused,
-  fail,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  WHY,
-  type WiredShop,
-} from '../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 

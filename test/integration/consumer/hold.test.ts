@@ -6,9 +6,10 @@ import { deleteStaleLetter } from '../../../src/ledger/operations/change-ledger-
 import { firstInHold } from '../../../src/ledger/store/dynamo-reads.ts'
 import { toTombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { runs, TRIES_ALL } from '../../model/runs.ts'
+import { DAY } from '../../support/durations.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 import { HELD_MS } from '../../support/setups/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 const price = (n: number) => ({ group: 'tea', n })
 const upTo = (length: number) => Array.from({ length }, (_, n) => n + 1)

@@ -3,8 +3,9 @@ import { createLedger, on, processOnce, retryLater } from '../../../src/consumer
 import { forget, listRetries, pause } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, refused } from '../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const PAUSES = asks('BatchGetItem', '"pause"')
 const TOMBSTONE: typeof PAUSES = (request) =>

@@ -13,10 +13,11 @@ import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { type ExpectedRow, guardedStatement, guardedUpdate } from '../../../src/table/guard.ts'
 import { testClock } from '../../support/clock.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { through } from '../../support/faults/through.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { MINUTE, startSystem } from '../../support/setups/system.ts'
+import { startSystem } from '../../support/setups/system.ts'
 
 describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => {
   const KEY = { pk: 'K#shop/a', sk: '-' }

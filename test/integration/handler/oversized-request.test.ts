@@ -5,9 +5,10 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { asks } from '../../support/faults/wire.ts'
 import { REGION } from '../../support/outbox-rows.ts'
-import { HOUR, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const MAX_BYTES = 16 * 2 ** 20

@@ -5,8 +5,9 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { DAY } from '../../support/durations.ts'
 import { START } from '../../support/setups/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
 /** Handles events of the type `day.closed`. Each handler commits that type again, with the given changes. */

@@ -10,12 +10,11 @@ import {
 } from '../../../src/consumer/index.ts'
 import { endPause, listPauses, setPause } from '../../../src/ledger/pauses/dynamo-pauses.ts'
 import { runs, volume } from '../../model/runs.ts'
+import { DAY, HOUR } from '../../support/durations.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 import { withoutManifests } from '../../support/services/ledger-rows.ts'
 import { START } from '../../support/setups/consumer-kit.ts'
-import { createFailureKit, DAY } from '../../support/setups/failure-kit.ts'
-
-const HOUR = 3_600_000
+import { createFailureKit } from '../../support/setups/failure-kit.ts'
 
 function setup(options: HandlerOptions = {}, table?: Parameters<typeof createFailureKit>[1]) {
   const pay = vi.fn<HandleFunction>()

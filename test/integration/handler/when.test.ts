@@ -6,8 +6,9 @@ import { describeState } from '../../../src/console/views/describe-state.ts'
 import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent, type Event } from '../../../src/index.ts'
 import * as ops from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { openFanOut } from '../../support/setups/fan-out.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 function open(when: (event: Event) => unknown, more = {}): WiredShop {
   const shop = openWiredShop({ handler: { when: when as () => boolean, ...more } })

@@ -5,6 +5,7 @@ import { outgoingMessage } from '../../../src/relay/destinations.ts'
 import { type Attribute, parseRow, type RowImage } from '../../../src/table/read-row.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
+import { HOUR } from '../../support/durations.ts'
 import { eventId } from '../../support/identity.ts'
 import {
   deadRow,
@@ -20,7 +21,6 @@ import { proves } from '../../support/project/cases.ts'
 import { createRelayWorld, type RelayWorld } from '../../support/setups/relay-world.ts'
 import { textOf } from './hostile-things.ts'
 
-const HOUR = 3_600_000
 const GOOD = unorderedRow('good')
 const GOOD_ID = eventId({ source: 'shop', key: 'good' })
 const text = (S: unknown) => ({ S })

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { discard, forget, redrive } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { asks, type Request, readsIndex, type WireFault } from '../../support/faults/wire.ts'
-import { ANN, HOUR, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 const isRead = (request: Request): boolean => /Get|Query/.test(request.action) && !readsIndex(request)
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import * as ops from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { OPTION_FORMS } from '../../support/option-forms.ts'
-import { HOUR, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
+import { openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 type Form = (typeof OPTION_FORMS)[number][1]
 type Call = (given: Awaited<ReturnType<typeof arrange>>) => unknown

@@ -4,8 +4,9 @@ import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
-import { DAY, fail, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const ANN = { by: 'ann', reason: 'a test' }

@@ -15,6 +15,7 @@ import {
 } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createTableInput, OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -25,7 +26,7 @@ import {
   unanswered,
 } from '../../support/faults/wire.ts'
 import { openCampaign, openDeadCampaign } from '../../support/setups/campaign.ts'
-import { ANN, DAY, entriesRefused, HOUR, MINUTE, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const pagesOf = (handler: string, ...pages: number[]) => pages.map((page) => `${handler} ${page}`)
 const ALL = pagesOf('fan', 1, 2, 3, 4, 5)

@@ -10,9 +10,10 @@ import { indexSortKey, openKeys } from '../../../src/ledger/format/open-index.ts
 import { listRetries, pause, readStatus, showEvent, showGroup } from '../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, precededBy } from '../../support/faults/wire.ts'
 import { openCampaign } from '../../support/setups/campaign.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
 

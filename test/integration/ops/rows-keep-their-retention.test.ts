@@ -3,10 +3,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, type OutboxSystem, showEvent } from '../../../src/ops/index.ts'
 import { HEARTBEAT_PK, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { DAY } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { unorderedRow } from '../../support/outbox-rows.ts'
 import { deadAs } from '../../support/setups/tables-and-queues.ts'
-import { DAY, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const K = { source: 'shop', key: 'k' }

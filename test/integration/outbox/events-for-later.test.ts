@@ -6,11 +6,11 @@ import type { AttributeWrite, TransactionInput } from '../../../src/outbox/item-
 import { createOutbox, type Outbox, type Transaction } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey, rowState, scheduledShard } from '../../../src/table/row.ts'
 import { type TestClock, testClock } from '../../support/clock.ts'
+import { HOUR } from '../../support/durations.ts'
 import { networkError } from '../../support/faults/faults.ts'
 import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 const REGION = 'us-east-1'
-const HOUR = 3_600_000
 const ref = { source: 'shop', key: 'timeout/1' }
 const order = { source: 'shop', type: 'order.placed', key: 'order/1', data: 1 }
 

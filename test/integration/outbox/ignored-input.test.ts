@@ -2,7 +2,8 @@ import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sd
 import { describe, expect, it, vi } from 'vitest'
 import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { DAY, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { DAY } from '../../support/durations.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: 'secret' }
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { HOUR } from '../../support/durations.ts'
 import { asks, atEachRequest, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
-import { HOUR, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const TIMER = { source: 'shop', timer: 'reminder' }
 

@@ -5,11 +5,11 @@ import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-o
 import { rowKey, rowState } from '../../../src/table/row.ts'
 import { timerRowKey } from '../../../src/table/timer-row.ts'
 import { testClock } from '../../support/clock.ts'
+import { HOUR } from '../../support/durations.ts'
 import { networkError } from '../../support/faults/faults.ts'
 import { describeOnBoth, type OpenTable } from '../../support/services/both-dynamos.ts'
 
 const START = Date.UTC(2026, 0, 31, 12)
-const HOUR = 3_600_000
 const source = '/shop'
 const timer = { source, timer: 'unpaid/zoë 17' }
 const timeAt = (hours: number) => new Date(START + hours * HOUR).toISOString()

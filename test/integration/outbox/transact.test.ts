@@ -4,6 +4,7 @@ import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { pendingShard } from '../../../src/table/row.ts'
 import { testClock } from '../../support/clock.ts'
+import { DAY } from '../../support/durations.ts'
 import { proves } from '../../support/project/cases.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { openShop, type Shop } from './orders-table.ts'
@@ -14,7 +15,6 @@ beforeAll(async () => {
 })
 afterAll(() => dynamo.stop())
 
-const DAY = 86_400_000
 const firstOn = (now: number) => Math.floor(now / DAY) * 1e9 + 1
 const placed = { source: 'shop', type: 'order.placed', data: 1 }
 const autoIn = (group: string) => ({ ...placed, group, sequence: 'auto' as const })

@@ -5,8 +5,9 @@ import { createConsumer, createLedger, on, permanentError } from '../../../src/c
 import { createOutbox } from '../../../src/index.ts'
 import { discard, listDeadLetters, redrive, replay } from '../../../src/ops/index.ts'
 import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, createWire } from '../../support/faults/wire.ts'
-import { ANN, DAY, MINUTE, WHY } from '../../support/setups/wired-shop.ts'
+import { ANN, WHY } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openPage } from './open-page.ts'
 

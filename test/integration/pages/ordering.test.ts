@@ -1,8 +1,9 @@
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
-import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/ordering.md'

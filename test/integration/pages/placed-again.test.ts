@@ -5,7 +5,7 @@ import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
 import { shopOptions } from '../../../examples/shop/src/shop-consumer.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { DAY, HOUR } from '../../support/setups/wired-shop.ts'
+import { DAY, HOUR } from '../../support/durations.ts'
 import { openExample, openPage } from './open-page.ts'
 
 const ORDER = { orderId: '17', customerId: 'ann', sku: 'tea', quantity: 2 }

@@ -15,6 +15,7 @@ import { forget, redrive } from '../../../src/ops/index.ts'
 import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
 import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import {
   asks,
@@ -29,7 +30,7 @@ import {
 import { gapsIn } from '../../support/gaps.ts'
 import { orderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/setups/relay-world.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'

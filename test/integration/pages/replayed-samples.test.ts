@@ -2,7 +2,8 @@ import { expect, it, vi } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { replay } from '../../../src/ops/index.ts'
-import { ANN, MINUTE } from '../../support/setups/wired-shop.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { ANN } from '../../support/setups/wired-shop.ts'
 import { openPage } from './open-page.ts'
 
 const data = { walletId: 'w', creditId: 'c', cents: 50 }

@@ -1,7 +1,8 @@
 import { describe, expect, it, vi } from 'vitest'
 import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE } from '../../support/setups/wired-shop.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { ANN } from '../../support/setups/wired-shop.ts'
 import { openPage, repeat } from './open-page.ts'
 
 const PAGE = 'docs/guides/timers.md'

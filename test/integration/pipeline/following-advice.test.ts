@@ -7,10 +7,10 @@ import { createOutbox, type DocumentWrite, type NewEvent } from '../../../src/in
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { testClock } from '../../support/clock.ts'
+import { HOUR } from '../../support/durations.ts'
 import { addFaults, networkError } from '../../support/faults/faults.ts'
 import { HANG_MS } from '../../support/hang.ts'
 
-const HOUR = 3_600_000
 const ACCOUNTS = Array.from({ length: 150 }, (_, n) => `account-${n}`)
 const CREDITED_ONCE = Object.fromEntries(ACCOUNTS.map((id) => [id, 100]))
 

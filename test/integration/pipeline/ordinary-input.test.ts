@@ -9,9 +9,9 @@ import { itemKey, rowKey } from '../../../src/table/row.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { HOUR } from '../../support/durations.ts'
 import { HANG_MS } from '../../support/hang.ts'
 
-const HOUR = 3_600_000
 const NAMES = [
   { source: '/billing', key: 'zoë@example.org' },
   { source: 'Billing Service', key: 'scans/June invoice.pdf', group: 'São Paulo' },

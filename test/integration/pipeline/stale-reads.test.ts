@@ -11,10 +11,11 @@ import { createRelay } from '../../../src/relay/relay.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { MAX_LAG_MS } from '../../../src/testing/dynamodb/dynamo-table.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, precededBy } from '../../support/faults/wire.ts'
 import { REGION } from '../../support/outbox-rows.ts'
 import { createFakeQueue } from '../../support/services/fake-queue.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 /*

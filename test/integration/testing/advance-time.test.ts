@@ -7,10 +7,9 @@ import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { describeLaggingTimer } from '../../../src/testing/kit/local-time.ts'
 import { describeTime } from '../../e2e/fit/app/time.ts'
+import { DAY, HOUR } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
-const HOUR = 3_600_000
-const DAY = 24 * HOUR
 const RealDate = Date
 
 const hoursAhead = (time = Date.now()): number => Math.abs(Math.round((time - RealDate.now()) / HOUR))

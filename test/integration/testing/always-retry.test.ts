@@ -12,6 +12,7 @@ import { createOutbox, defineEvent } from '../../../src/index.ts'
 import { redrive, replay } from '../../../src/ops/index.ts'
 import { type LocalAwsOptions, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { HOUR } from '../../support/durations.ts'
 
 afterEach(() => {
   vi.useRealTimers()
@@ -424,7 +425,6 @@ describe('a correct handler', () => {
 
   it('reschedules its timer, and publishes one event each time', async () => {
     const { aws, items, warn } = await openKit()
-    const HOUR = 3_600_000
     const next = () => ({ source: 'shop', type: 'tick', timer: 'hourly', deliverAt: Date.now() + HOUR, data: {} })
     const due = { source: 'shop', type: 'bill.due', group: 'g', data: {} }
     const handlers = [

@@ -4,9 +4,9 @@ import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { discardRelated, forget } from '../../../src/ops/index.ts'
 import { createPublisher, createSqsPublisher, type Publisher } from '../../../src/relay/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { DAY } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
-const DAY_MS = 86_400_000
 const WAIT = { timeoutMs: 60_000 }
 const WHY = { by: 'ann', reason: 'a mistake' }
 
@@ -57,7 +57,7 @@ describe('in the test kit, a brief fault ends without a sweeper', () => {
     const { aws, handled, write, failBriefly } = await start()
     await failBriefly(() => write('before'))
     expect(aws.queue('relay-1-wake-ups').depth().delayed).toBeGreaterThan(0)
-    await write('timer', { deliverAt: aws.clock.now() + DAY_MS })
+    await write('timer', { deliverAt: aws.clock.now() + DAY })
     await failBriefly(() => aws.skipToNextEvent(WAIT))
     await failBriefly(() => write('after', { group: 'g' }))
     expect(handled).toEqual(['before', 'timer', 'after'])

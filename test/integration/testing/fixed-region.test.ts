@@ -5,9 +5,9 @@ import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { forget, redrive, replay, showEvent, verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
-const HOUR = 3_600_000
 const by = 'test'
 const event = (key: string, more: object = {}) => ({ source: 'shop', type: 'order.placed', key, data: {}, ...more })
 

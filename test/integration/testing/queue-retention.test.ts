@@ -2,8 +2,7 @@ import { GetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { pause } from '../../../src/ops/index.ts'
 import { createFakeSqs, startLocalAws } from '../../../src/testing/index.ts'
-
-const DAY_MS = 86_400_000
+import { DAY } from '../../support/durations.ts'
 
 it.each([
   [14, {}],
@@ -15,7 +14,7 @@ it.each([
 
   const { pauses } = await pause({ dynamo: aws.dynamo, sqs: aws.sqs, consumers }, { name: 'shop', by: 'ann' })
 
-  expect(pauses.map(({ deadline = 0, operator }) => deadline - (operator?.since ?? 0))).toEqual([days * DAY_MS])
+  expect(pauses.map(({ deadline = 0, operator }) => deadline - (operator?.since ?? 0))).toEqual([days * DAY])
 })
 
 it("the kit's queue keeps a message beyond the retention that it reports", async () => {
@@ -23,7 +22,7 @@ it("the kit's queue keeps a message beyond the retention that it reports", async
   const queue = aws.queue((await aws.createQueue('shop', { fifo: false })).url)
   queue.accept({ MessageBody: 'waiting' })
 
-  await aws.advanceTime(15 * DAY_MS)
+  await aws.advanceTime(15 * DAY)
 
   expect(queue.depth().visible).toBe(1)
 })

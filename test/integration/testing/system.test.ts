@@ -16,9 +16,9 @@ import {
   verify,
 } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
-const HOUR = 3_600_000
 const by = 'test'
 
 async function startShop(...failing: string[]) {

@@ -4,6 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { watchHandler } from '../../../src/outbox/transact/local-watch.ts'
 import { createFakeDynamo, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { DAY } from '../../support/durations.ts'
 import { throwError } from '../../support/faults/faults.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
@@ -256,7 +257,6 @@ describe('calls with the same key and different writes', () => {
     expect(said()).toEqual(SKIPPED)
   })
 
-  const DAY = 86_400_000
   const seconds = (ms: number) => Math.floor(ms / 1000)
   it.each<[string, boolean, (now: number, call: number) => object]>([
     ['a TTL', false, (now) => ({ ttl: seconds(now + 30 * DAY) })],

@@ -1,5 +1,6 @@
 import type { NewEvent } from '../../../src/index.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { HOUR } from '../../support/durations.ts'
 import { createClients } from './clients.ts'
 import { startEngine } from './engine.ts'
 import {
@@ -24,7 +25,6 @@ const [FEW, MANY] = [1000, 100_000]
 const GROUPS = 10
 /** How many events one measurement has. Half have no group, and half are the next ones of the stored groups. */
 const EVENTS = 400
-const HOUR = 3_600_000
 
 /** Measures how the cost of each operation changes with 100 times as many stored events: requests, units and CPU. */
 export const measureGrowth: Part = async (say) => {

@@ -1,4 +1,5 @@
 import { OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { HOUR } from '../../support/durations.ts'
 import { createClients } from './clients.ts'
 import { startEngine } from './engine.ts'
 import { type Item, identities, pendingRow, putRows, relayedRows } from './events.ts'
@@ -9,7 +10,6 @@ import { startStub } from './stub.ts'
 const DELIVERED = 200_000
 const PENDING = 1000
 const BACKLOG = 50_000
-const HOUR = 3_600_000
 
 /** Measures what the sweeper reads if there are many delivered events, and how fast it sends a backlog. */
 export const measureSweep: Part = async (say) => {

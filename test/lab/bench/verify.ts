@@ -6,6 +6,7 @@ import { runningVersionOf } from '../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../../src/table/definition.ts'
 import { encodeSent, queueHash } from '../../../src/table/sent.ts'
+import { DAY } from '../../support/durations.ts'
 import { eventId } from '../../support/identity.ts'
 import { createClients } from './clients.ts'
 import { startEngine } from './engine.ts'
@@ -21,7 +22,6 @@ const HEAP = '--max-heap-size=160'
 const RUNNING = runningVersionOf({ name: 'shop', handlers: [{ name: 'ship', types: [TYPE] }] })
 /** One event in so many is lost. */
 const LOST = 100
-const DAY = 86_400_000
 
 export type Measured = Readonly<
   Record<'checked' | 'unaccounted' | 'requests' | 'items' | 'seconds' | 'cpuSeconds' | 'megabytes', number>

@@ -1,7 +1,8 @@
 import { type HandleFunction, type Handler, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import type { Decode } from '../../../src/consumer/message.ts'
+import { DAY } from '../../support/durations.ts'
 import type { Process } from '../simulator/process.ts'
-import { DAY, increment, type Site } from '../simulator/site.ts'
+import { increment, type Site } from '../simulator/site.ts'
 import type { EventType, Lane, Retries, Trouble } from './plan.ts'
 import type { Facts } from './record.ts'
 

@@ -1,6 +1,6 @@
 import { hasLetter } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
-import { MINUTE } from '../simulator/site.ts'
+import { MINUTE } from '../../support/durations.ts'
 import type { Command } from './plan.ts'
 import { lanesOf, otherName, type World } from './world.ts'
 

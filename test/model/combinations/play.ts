@@ -1,5 +1,5 @@
 import { hasLetter } from '../../../src/ledger/format/state.ts'
-import { DAY, MINUTE } from '../simulator/site.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { rename, runCommand } from './operator.ts'
 import type { Plan, Step } from './plan.ts'
 import { checkEnd, checkListed, watchCommits, watchProgress } from './rules.ts'

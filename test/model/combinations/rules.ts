@@ -1,6 +1,6 @@
 import { hasLetter, stateOf } from '../../../src/ledger/format/state.ts'
+import { DAY } from '../../support/durations.ts'
 import { rowOf } from '../simulator/edges.ts'
-import { DAY } from '../simulator/site.ts'
 import { listLetters } from './operator.ts'
 import type { Lane } from './plan.ts'
 import type { Name, Written } from './record.ts'

@@ -1,4 +1,5 @@
-import { DAY, openSite, type Site } from '../simulator/site.ts'
+import { DAY } from '../../support/durations.ts'
+import { openSite, type Site } from '../simulator/site.ts'
 import { decodeIn, foreignBody, handlersOf } from './handlers.ts'
 import type { Lane, Plan, Write } from './plan.ts'
 import { type QueueRecord, recordQueue } from './queued.ts'

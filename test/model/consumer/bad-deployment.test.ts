@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { createTraffic } from '../../support/setups/traffic.ts'
-import { MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { seeds } from '../runs.ts'
 
 describe.each(seeds(5))('if a deployment cannot start, and is rolled back after two minutes (seed %d),', (seed) => {

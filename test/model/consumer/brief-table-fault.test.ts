@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { processOnce } from '../../../src/handler/process-once.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { awsError, networkError } from '../../support/faults/faults.ts'
 import { asks, createWire, refused, unanswered } from '../../support/faults/wire.ts'
 import { createTraffic } from '../../support/setups/traffic.ts'
-import { MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { seeds } from '../runs.ts'
 

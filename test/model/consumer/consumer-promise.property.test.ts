@@ -4,6 +4,7 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createLedger, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
+import { DAY } from '../../support/durations.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { proves } from '../../support/project/cases.ts'
 import { sampleOf } from '../runs.ts'
@@ -12,7 +13,6 @@ import { awsError } from '../simulator/faults.ts'
 import type { Process } from '../simulator/process.ts'
 import { openSimulator, silent } from '../simulator/simulator.ts'
 
-const DAY_MS = 86_400_000
 const FUNCTION_MS = 30_000
 /** A pseudo command name. If `refuses(START)` returns true, the Lambda function fails to start. */
 const START = 'Start'
@@ -111,9 +111,9 @@ describe('a consumer', () => {
         },
       })
       for (const group of ['a', 'b']) world.send(group, 1)
-      await world.drain(13 * DAY_MS)
+      await world.drain(13 * DAY)
       isDown = false
-      await world.drain(0.9 * DAY_MS)
+      await world.drain(0.9 * DAY)
       expect(world.handledAt.size).toEqual(2)
       expect(world.data.items().length).toEqual(2)
       expect(world.deadLetters.depth().visible).toEqual(0)
@@ -142,7 +142,7 @@ describe('a consumer', () => {
           world.send(`good-${n % GROUPS}`, Math.floor(n / GROUPS) + 1)
           if (n % APART === 0 && n / APART < killers) world.send(`bad-${n / APART}`, 1)
         }
-        await world.drain(DAY_MS)
+        await world.drain(DAY)
         const slowest = Math.max(...world.handledAt.values()) - began
         return { ...world, deaths, slowest }
       }

@@ -5,12 +5,13 @@ import type { Event } from '../../../src/event/event.ts'
 import { WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
 import { isClosed } from '../../../src/ledger/format/state.ts'
 import { discardRelated, type EventRef, forget, type OutboxSystem, pause, resume } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { TRIES_ALL } from '../runs.ts'
 import { rowOf } from '../simulator/edges.ts'
 import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
 import { holds } from '../simulator/holds.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, MINUTE, nameOf, openSite, type Site } from '../simulator/site.ts'
+import { count, nameOf, openSite, type Site } from '../simulator/site.ts'
 
 /** What a handler does in one run, step by step. After its script, it commits. */
 const RUNS = [

@@ -1,10 +1,11 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type HandleFunction, on } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { faultsOf } from '../simulator/fault-arbitraries.ts'
 import { holds } from '../simulator/holds.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, MINUTE, nameOf, openSite, type Site } from '../simulator/site.ts'
+import { count, nameOf, openSite, type Site } from '../simulator/site.ts'
 
 /**
  * The duration and outcome of each successive handler run for one event. Once the list is used up, the handler commits

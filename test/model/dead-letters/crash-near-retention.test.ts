@@ -1,8 +1,9 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks } from '../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const TIMEOUT = 15 * MINUTE
 const keysUpTo = (count: number): string[] => Array.from({ length: count }, (_, n) => String(n + 1))

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { discard } from '../../../src/ops/index.ts'
-import { HOUR, MINUTE, openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 it.each([
   ['is handled if the discard waits for the new name', false, ['pay a']],

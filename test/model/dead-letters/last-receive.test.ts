@@ -9,9 +9,10 @@ import {
 import type { Event } from '../../../src/event/event.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { upTo } from '../../support/up-to.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from '../simulator/site.ts'
+import { count, nameOf, openSite } from '../simulator/site.ts'
 
 const by = 'me'
 

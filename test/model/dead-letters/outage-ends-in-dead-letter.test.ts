@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { pause } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { transactionCanceled } from '../../support/faults/faults.ts'
 import { asks, refused, unanswered } from '../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type Run } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type Run } from '../../support/setups/wired-shop.ts'
 
 const receipt = (key = '') => ({ Put: { TableName: 'outbox', Item: { pk: { S: `receipt ${key}` }, sk: { S: '-' } } } })
 

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
 

@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/message.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { redrive } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 type HandlerOptions = NonNullable<Parameters<typeof on>[3]>
 

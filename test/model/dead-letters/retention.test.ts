@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
-import { DAY, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
 

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/message.ts'
 import { discard, redrive, replay, type Selection } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { asks, followedBy, unanswered } from '../../support/faults/wire.ts'
-import { ANN, HOUR, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const working: Decode = (key) => ({ id: key, key, source: 'old', type: 'order.placed', data: null })
 const byMessageId: Decode = (key, { messageId: id }) => ({ id, key, source: 'old', type: 'order.placed', data: null })

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { NewEvent } from '../../../src/event/event.ts'
+import { DAY } from '../../support/durations.ts'
 import { START } from '../simulator/simulator.ts'
-import { DAY, increment } from '../simulator/site.ts'
+import { increment } from '../simulator/site.ts'
 import { COMMITTERS, type CommitSite, followUp, openCommitSite, type Run, type Turn } from './commit-site.ts'
 
 /*

@@ -3,9 +3,10 @@ import type { Clock } from '../../../src/base/clock.ts'
 import type { OutboxError } from '../../../src/base/errors.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { cancellationError } from '../../../src/testing/dynamodb/dynamo-writes.ts'
+import { DAY } from '../../support/durations.ts'
 import { refusal } from '../simulator/faults.ts'
 import { REGION, START } from '../simulator/simulator.ts'
-import { DAY, increment } from '../simulator/site.ts'
+import { increment } from '../simulator/site.ts'
 import { COMMITTERS, type CommitSite, DEADLINE_MS, followUp, openCommitSite, type Turn } from './commit-site.ts'
 
 type Reason = { Code: string; Item?: unknown }

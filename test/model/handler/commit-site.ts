@@ -3,9 +3,10 @@ import { type Commit, type HandlerContext, on } from '../../../src/consumer/inde
 import type { Event, NewEvent } from '../../../src/event/event.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { MINUTE } from '../../support/durations.ts'
 import type { Process } from '../simulator/process.ts'
 import { REGION } from '../simulator/simulator.ts'
-import { MINUTE, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
+import { nameOf, openSite, RUNNERS } from '../simulator/site.ts'
 
 export const COMMITTERS = [...RUNNERS, 'processOnce'] as const
 

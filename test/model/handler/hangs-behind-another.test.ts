@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, on, retryLater } from '../../../src/consumer/index.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
-import { MINUTE, openSite } from '../simulator/site.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { openSite } from '../simulator/site.ts'
 
 const FIRST = {
   polls: () => Promise.reject(retryLater({ seconds: 1 })),

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { type Handler, on } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
 import type { Event } from '../../../src/event/event.ts'
-import { MINUTE, openSite, RUNNERS } from '../simulator/site.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { openSite, RUNNERS } from '../simulator/site.ts'
 
 type Payment = { amount: number; accounts: string[] }
 

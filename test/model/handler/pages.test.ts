@@ -11,10 +11,11 @@ import type { Event } from '../../../src/event/event.ts'
 import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import { hashCursor, stateOf } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { peakOf } from '../../support/starts.ts'
 import { type Fault, NO_ANSWER_MS } from '../simulator/faults.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
+import { count, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
 
 type Page = {
   readonly name: string

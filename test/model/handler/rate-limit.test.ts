@@ -12,10 +12,11 @@ import type { Event } from '../../../src/event/event.ts'
 import { stateOf, turnOf } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
 import { simulateLimited } from '../../lab/bench/simulated/limited-consumer.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { peakOf, useOf } from '../../support/starts.ts'
 import type { Fault } from '../simulator/faults.ts'
 import type { Process } from '../simulator/process.ts'
-import { MINUTE, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
+import { nameOf, openSite, RUNNERS } from '../simulator/site.ts'
 
 type Options = Partial<Parameters<typeof openSite>[0]> & {
   readonly handle?: (name: string, context: HandlerContext, process: Process) => unknown

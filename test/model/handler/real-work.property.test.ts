@@ -7,12 +7,13 @@ import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import { isDone, stateOf } from '../../../src/ledger/format/state.ts'
 import * as ops from '../../../src/ops/index.ts'
 import { encodeSent, queueHash } from '../../../src/table/sent.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { peakOf } from '../../support/starts.ts'
 import { runs } from '../runs.ts'
 import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
 import type { Process } from '../simulator/process.ts'
 import { REGION } from '../simulator/simulator.ts'
-import { blockEventLoop, count, DAY, MINUTE, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
+import { blockEventLoop, count, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
 
 /* A handler with a time limit, a rate limit, pages and `when`, under faults, while an operator uses every command. */
 

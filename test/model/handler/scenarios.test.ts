@@ -14,9 +14,10 @@ import { writeTombstone } from '../../../src/ledger/operations/change-ledger-ent
 import * as ops from '../../../src/ops/index.ts'
 import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { peakOf } from '../../support/starts.ts'
 import { sampleOf } from '../runs.ts'
-import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from '../simulator/site.ts'
+import { count, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from '../simulator/site.ts'
 
 const SECRET = 'ann@example.com'
 const by = 'me'

@@ -9,8 +9,9 @@ import {
 } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
+import { MINUTE } from '../../support/durations.ts'
 import type { Process } from '../simulator/process.ts'
-import { blockEventLoop, count, MINUTE, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
+import { blockEventLoop, count, nameOf, openSite, RUNNERS } from '../simulator/site.ts'
 
 type SiteOptions = Partial<Parameters<typeof openSite>[0]>
 type First = (context: HandlerContext, event: Event, process: Process) => unknown

@@ -1,6 +1,7 @@
 import type { OutboxSystem } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { noAnswer } from '../simulator/faults.ts'
-import { MINUTE, type Site } from '../simulator/site.ts'
+import type { Site } from '../simulator/site.ts'
 import type { Cut } from './plan.ts'
 
 type Client = { readonly send: (command: object, options?: object) => Promise<{ readonly Count?: number }> }

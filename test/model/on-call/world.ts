@@ -1,8 +1,9 @@
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 
 import { isClaimed, type LedgerState, stateOf } from '../../../src/ledger/format/state.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { rowOf } from '../simulator/edges.ts'
-import { count, DAY, MINUTE, nameOf, openSite, type Site } from '../simulator/site.ts'
+import { count, nameOf, openSite, type Site } from '../simulator/site.ts'
 import { type Group, LANES, type Lane, type Plan, type Script } from './plan.ts'
 
 export type Written = ReturnType<Site['write']> & { readonly secret: string }

@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { formatSequence } from '../../../src/event/event.ts'
 import { discard, discardRelated, forget, redrive } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { type OrderedGroup, openOrderedGroup } from '../../support/setups/ordered-group.ts'
-import { ANN, fail, HOUR, type Run, WHY } from '../../support/setups/wired-shop.ts'
+import { ANN, fail, type Run, WHY } from '../../support/setups/wired-shop.ts'
 
 /* Event 2 is forgotten, again and again. Each report is compared with what is really in the queue. */
 

@@ -4,8 +4,8 @@ import { render } from '../../../src/cli/report.ts'
 import type { DevTools } from '../../../src/console/views/api.ts'
 import { timelineEventOf } from '../../../src/console/views/timeline-event.ts'
 import { type EventView, listRetries, showEvent } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { killAtEachRequest, type OrderedGroup, openOrderedGroup } from '../../support/setups/ordered-group.ts'
-import { HOUR } from '../../support/setups/wired-shop.ts'
 
 const textOf = (view: EventView): string => render(describeEvent(view), { width: 400, systemFlags: '' })
 const show = async (shop: OrderedGroup, key: number) =>

@@ -1,5 +1,6 @@
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
+import { DAY } from '../../support/durations.ts'
 import { createRedriveRules } from '../redrive/redrive-rules.ts'
 import type { Item } from '../simulator/dynamo.ts'
 import type { Role } from '../simulator/faults.ts'
@@ -21,7 +22,6 @@ import { watchSends } from './send-rules.ts'
  * few more can start before the third failure opens the circuit breaker.
  */
 export const MAX_SILENT_REQUESTS = 13
-const DAY_MS = 86_400_000
 /** A marker in an event's data. `q2.fifo` rejects such events during the first `refusesFor` seconds of a phase. */
 export const REFUSED = 'refuse-me'
 
@@ -66,7 +66,7 @@ export function createWorld(plan: Plan): World {
      * or more applies to all producers, because sequence numbers encode the day and do not tolerate such a difference.
      */
     skewOf: (role, name) => {
-      const isOne = role === 'writer' && skew(role) < DAY_MS && simulator.randomAt('skewed', name) < 0.5
+      const isOne = role === 'writer' && skew(role) < DAY && simulator.randomAt('skewed', name) < 0.5
       return isOne ? 0 : skew(role)
     },
     onRefused: (process, item) => {

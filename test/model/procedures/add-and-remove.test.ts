@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineEvent } from '../../../src/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
-import { eventOf, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Change, Order } from './harness/stack.ts'
 
 const PAGE = 'guides/changes.md'

@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { type Handler, on, permanentError } from '../../../src/consumer/index.ts'
 import type { NewEvent } from '../../../src/event/event.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { FEW_SEEDS, untilSent } from './harness/incidents.ts'
-import { HOUR, MINUTE, openShop } from './harness/shop.ts'
+import { openShop } from './harness/shop.ts'
 
 /* The repairs of a bad release in which handlers or events need different steps. */
 

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { quotedIn, readSection } from '../../support/project/pages.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { DAY, eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS } from './harness/shop.ts'
 
 /* The decisions of the page and of its repairs. Their shell blocks are pasted by test/e2e/drills/bad-release.drill.ts. */
 

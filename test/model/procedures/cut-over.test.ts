@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { EXPORTED, openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'
 

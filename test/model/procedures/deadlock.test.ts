@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { idOf } from './harness/incidents.ts'
-import { eventOf, HOUR, MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 const [SEED = 1] = SEEDS

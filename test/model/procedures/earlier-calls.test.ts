@@ -3,8 +3,9 @@ import { type Handler, on, permanentError } from '../../../src/consumer/index.ts
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { REGION, silent } from '../simulator/simulator.ts'
-import { MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 
 const [SEED = 1] = SEEDS
 

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { contains } from '../../support/setups/wired-shop.ts'
 import { idOf } from './harness/incidents.ts'
-import { DAY, eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 import { openOldApp } from './old-app.ts'
 

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { MINUTE, openShop } from './harness/shop.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { openShop } from './harness/shop.ts'
 
 it('a deployment that changes nothing leaves a clean audit', async () => {
   const shop = openShop(1)

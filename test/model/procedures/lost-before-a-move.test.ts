@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { untilSent } from './harness/incidents.ts'
-import { MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { openShop, SEEDS } from './harness/shop.ts'
 import { openMove } from './moving.ts'
 
 const [SEED = 1] = SEEDS

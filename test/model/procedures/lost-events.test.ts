@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { expectOnlyLate, FEW_SEEDS, idOf, NAMES, placeInGroup, untilSent } from './harness/incidents.ts'
-import { DAY, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 const PAGE = 'operate/lost-events.md'

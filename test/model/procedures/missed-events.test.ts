@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { DAY, eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 /* What the handlers have already done decides which missed events may be sent. */

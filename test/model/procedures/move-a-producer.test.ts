@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { MINUTE, SEEDS } from './harness/shop.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { SEEDS } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 import { openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'

@@ -1,7 +1,8 @@
 import { expect } from 'vitest'
 import type { Handler, HandlerOptions } from '../../../src/consumer/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
-import { MINUTE, type Shop } from './harness/shop.ts'
+import { MINUTE } from '../../support/durations.ts'
+import type { Shop } from './harness/shop.ts'
 import type { DeployedConsumer } from './harness/stack.ts'
 
 export const NAME = 'send-confirmation'

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import { createPublisher } from '../../../src/relay/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { idOf, placeInGroup, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 /* Procedures in which a step does harm if it comes too early. */

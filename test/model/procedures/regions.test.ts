@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { type Item, keyOf } from '../simulator/dynamo.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf } from './harness/incidents.ts'
 import { openRegion } from './harness/region.ts'
-import { type Audit, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { type Audit, openShop, SEEDS, type Shop } from './harness/shop.ts'
 
 const PAGE = 'guides/several-stacks.md'
 const BRIEFLY = { orders: 2 }

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { DAY, eventOf, MINUTE, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 /** Takes a backup between transactions, because it would have only a part of one that is in progress. */

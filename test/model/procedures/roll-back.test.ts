@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import type { Process } from '../simulator/process.ts'
 import { kindsOf } from './harness/check.ts'
 import { untilSent } from './harness/incidents.ts'
-import { DAY, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { DeployedConsumer } from './harness/stack.ts'
 
 const [SEED = 1] = SEEDS

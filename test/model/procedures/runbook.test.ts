@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { createPublisher } from '../../../src/relay/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { expectOnlyLate, FEW_SEEDS, idOf, NAMES, placeInGroup } from './harness/incidents.ts'
-import { eventOf, HOUR, MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 const RUNBOOK = 'operate/runbook.md'

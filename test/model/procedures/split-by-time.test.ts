@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
 import { FEW_SEEDS } from './harness/incidents.ts'
-import { MINUTE, openShop, REMINDER_MS, type Shop } from './harness/shop.ts'
+import { openShop, REMINDER_MS, type Shop } from './harness/shop.ts'
 import { BRIEFLY, moving, NAME, staying } from './moving.ts'
 
 const SECTION = 'reference/deployment.md#split-a-handlers-events-by-time'

@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { type Handler, on } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 /* A redrive or replay must not overwrite the result of a later event. */

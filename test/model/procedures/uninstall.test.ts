@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { eventOf, HOUR, MINUTE, openShop, SEEDS } from './harness/shop.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { eventOf, openShop, SEEDS } from './harness/shop.ts'
 import { readSteps } from './steps.ts'
 
 /** Stops publishing, and resolves the dead letters once. The handler of the last timer is going to fail. */

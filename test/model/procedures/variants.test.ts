@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { OLD_QUEUE, openOldApp } from './old-app.ts'
 
 /* Variants of procedures that other files play with every seed. */

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import type { Process } from '../simulator/process.ts'
-import { HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 
 /** Loses one message for `shipping`, and returns what the verifier reports before that and a day later. */
 async function loseMessage(shop: Shop, routed: readonly string[]) {

@@ -1,7 +1,8 @@
 import { decodeBody, decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { rowOf } from '../simulator/edges.ts'
-import { MINUTE, type Site } from '../simulator/site.ts'
+import type { Site } from '../simulator/site.ts'
 import type { Accepted } from '../simulator/sqs.ts'
 
 /** After this time, a consumer stops trying to send the copy, and raises the alarm in another way. */

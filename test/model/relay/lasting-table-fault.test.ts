@@ -3,6 +3,7 @@ import { on } from '../../../src/consumer/index.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { GRACE_MS, rowKey } from '../../../src/table/row.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { row } from '../../support/outbox-rows.ts'
 import { seeds } from '../runs.ts'
@@ -10,7 +11,7 @@ import { type HintPlan, hintsOf, startHints } from '../simulator/hints.ts'
 import { isHot } from '../simulator/partitions.ts'
 import type { Process } from '../simulator/process.ts'
 import { openSimulator, REGION, type SimulatorOptions, START } from '../simulator/simulator.ts'
-import { MINUTE, nameOf, openSite } from '../simulator/site.ts'
+import { nameOf, openSite } from '../simulator/site.ts'
 
 /*
  * These tests check progress while a fault lasts. Work that it does not touch must go on, and work that it stops must

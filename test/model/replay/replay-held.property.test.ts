@@ -2,10 +2,11 @@ import fc from 'fast-check'
 import { it } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import { listDeadLetters, type OutboxSystem, redrive, replay } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { faultsOf } from '../simulator/fault-arbitraries.ts'
 import { holds } from '../simulator/holds.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, MINUTE, openSite, type Site } from '../simulator/site.ts'
+import { count, openSite, type Site } from '../simulator/site.ts'
 
 /**
  * The handler's behavior on each successive run of one event. Once the list is used up, the handler commits normally.

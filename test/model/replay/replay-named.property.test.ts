@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { redrive, replay } from '../../../src/ops/index.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { runs } from '../runs.ts'
 
 const KEYS = ['1', '2', '3', '4', '5']

@@ -4,10 +4,11 @@ import type { Event } from '../../../src/event/event.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { rowKey } from '../../../src/table/row.ts'
+import { DAY } from '../../support/durations.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { row } from '../../support/outbox-rows.ts'
 import { holds } from '../simulator/holds.ts'
-import { DAY, nameOf, openSite } from '../simulator/site.ts'
+import { nameOf, openSite } from '../simulator/site.ts'
 
 const discard = { M: { at: { N: '1' }, action: { S: 'discard' }, by: { S: 'me' } } }
 /** For each state of an outbox row, the attributes that differ from those of a pending row. */

@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest'
 import type { Event } from '../../../src/event/event.ts'
 import { type Handler, on } from '../../../src/handler/define/handler.ts'
 import { forget, type ReplayOptions, redrive, replay } from '../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from '../simulator/site.ts'
+import { count, nameOf, openSite } from '../simulator/site.ts'
 
 const counting = (type: string | string[], name: string) =>
   on(type, name, (event, context) => count(name, event, context))

@@ -9,6 +9,7 @@ import type { OutboxSystem } from '../../../src/ops/system.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { bodyFor, eventId } from '../../support/identity.ts'
 import { relayedRow, row } from '../../support/outbox-rows.ts'
 import { consume } from './consume.ts'
@@ -22,8 +23,6 @@ export const RUNNERS = ['Lambda consumer', 'worker'] as const
 export const OWN_LOOPS = ['claimer', 'processOnce'] as const
 export type Runner = (typeof RUNNERS | typeof OWN_LOOPS)[number]
 
-export const MINUTE = 60_000
-export const DAY = 86_400_000
 const RESTART_MS = 3000
 
 type SiteOptions = Partial<SimulatorOptions> & {

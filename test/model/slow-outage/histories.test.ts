@@ -3,10 +3,9 @@ import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
-import { DAY, MINUTE } from '../simulator/site.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { CLAIMS_AND_RESULTS, COMMITS, never, openShop, PAUSES, type Run, SLOTS, TOMBSTONES } from './shop.ts'
 
-const HOUR = 60 * MINUTE
 const SILENT_TABLE = { mentions: '"TableName":"data"', kind: 'dropped' } as const
 const EVERY_REQUEST = (takesMs: number) =>
   ['dynamo', 'q.fifo'].map((target) => ({ target, kind: 'slow', takesMs }) as const)

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { type HandlerOptions, retryLater } from '../../../src/consumer/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { sampleOf } from '../runs.ts'
-import { DAY, MINUTE, type Runner } from '../simulator/site.ts'
+import type { Runner } from '../simulator/site.ts'
 import { COMMITS, openShop, PAUSES, SLOTS, TOMBSTONES, type Trouble } from './shop.ts'
 
 type Request = {

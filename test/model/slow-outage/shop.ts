@@ -2,10 +2,11 @@ import { expect } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { isGivenUp, stateOf } from '../../../src/ledger/format/state.ts'
+import { DAY } from '../../support/durations.ts'
 import { rowOf } from '../simulator/edges.ts'
 import type { Outage } from '../simulator/faults.ts'
 import type { Process } from '../simulator/process.ts'
-import { count, DAY, nameOf, openSite } from '../simulator/site.ts'
+import { count, nameOf, openSite } from '../simulator/site.ts'
 
 /** The requests that an outage hits, and what it does to them. */
 export type Trouble = Omit<Outage, 'target' | 'from' | 'seconds'> & { readonly target?: string }

@@ -8,6 +8,7 @@ import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { runs, sampleOf } from '../runs.ts'
 import { chance } from '../simulator/chance.ts'
 import { consume } from '../simulator/consume.ts'
@@ -16,7 +17,6 @@ import { HINT_PLANS, hintsOf, startHints } from '../simulator/hints.ts'
 import type { Process } from '../simulator/process.ts'
 import { openSimulator, REGION, silent } from '../simulator/simulator.ts'
 
-const MINUTE = 60_000
 /**
  * The number of scheduled events. A full run has 400 over four simulated hours, and a reduced run has fewer over a
  * shorter time.

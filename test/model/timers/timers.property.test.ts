@@ -3,6 +3,7 @@ import { createConsumer, createLedger, createSqsQueue, on } from '../../../src/c
 import { createOutbox, isOutboxError } from '../../../src/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { rowState } from '../../../src/table/row.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { runs } from '../runs.ts'
 import { chance } from '../simulator/chance.ts'
 import { consume } from '../simulator/consume.ts'
@@ -10,7 +11,6 @@ import type { Fault, FaultKind, Role } from '../simulator/faults.ts'
 import type { Process } from '../simulator/process.ts'
 import { openSimulator, REGION, silent } from '../simulator/simulator.ts'
 
-const MINUTE = 60_000
 const CALLS = Math.max(300, runs(1200).numRuns)
 const TIMERS = 10
 /** Producer calls and timer due times are aligned to multiples of this interval, so that they race. */

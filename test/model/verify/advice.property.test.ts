@@ -1,11 +1,12 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { listDeadLetters, pause, redrive, resume, verify } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { runs } from '../runs.ts'
 import { followAdvice } from './operator.ts'
 import { type AdviceStep, advicePlans, EVERY_HANDLER, VERSIONS } from './plan.ts'
 import { run, runFor, settle } from './play.ts'
-import { type Entry, HOUR, openWorld, type World } from './world.ts'
+import { type Entry, openWorld, type World } from './world.ts'
 
 /* Each handler adds: an event that it finishes twice is counted twice. */
 

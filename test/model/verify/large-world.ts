@@ -9,9 +9,10 @@ import { checkSystem } from '../../../src/ops/system.ts'
 import { createVerifyContext, type VerifyContext } from '../../../src/ops/verify/context.ts'
 import { readWholeState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
 import { runVerifier, type VerifierReport } from '../../../src/ops/verify/verifier.ts'
+import { HOUR } from '../../support/durations.ts'
 import { createScheduler } from '../simulator/scheduler.ts'
 import { type Item, type Speed, slowDynamo } from './slow-dynamo.ts'
-import { HOUR, openWorld } from './world.ts'
+import { openWorld } from './world.ts'
 
 /** A `young` event is unfinished too, but was sent too recently to be checked. */
 export type Fate = 'handled' | 'dead' | 'unfinished' | 'young'

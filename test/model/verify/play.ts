@@ -1,8 +1,9 @@
 import { expect } from 'vitest'
 import { discard, listDeadLetters, pause, redrive, replay, resume, verify } from '../../../src/ops/index.ts'
+import { HOUR } from '../../support/durations.ts'
 import { EVERY_HANDLER, HANDLERS, type Plan, type Step } from './plan.ts'
 import { checkNoFalseReport, checkNoMissedLoss, type Letters } from './rules.ts'
-import { HOUR, openWorld, type World } from './world.ts'
+import { openWorld, type World } from './world.ts'
 
 const WHO = { by: 'ann', reason: 'test' }
 const AGREE = { onEstimate: () => true }

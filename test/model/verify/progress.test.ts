@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
+import { HOUR } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'
 import { runs } from '../runs.ts'
 import { largeTables, openTable } from './large-tables.ts'
 import { ON_DEMAND, openLargeWorld, SMALL_LEDGER } from './large-world.ts'
-import { HOUR } from './world.ts'
 
 const LONG = { timeout: 600_000 }
 /** An invocation can search about 1,400 events. */

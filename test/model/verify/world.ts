@@ -23,7 +23,6 @@ import { silent } from '../simulator/simulator.ts'
 import { sqsRecord } from '../simulator/sqs-record.ts'
 import { type AdviceStep, VERSIONS } from './plan.ts'
 
-export const HOUR = 3_600_000
 const context = { getRemainingTimeInMillis: () => 600_000 }
 
 type Written = Omit<Extract<AdviceStep, { do: 'write' }>, 'do' | 'handler'> & { readonly handler: string }

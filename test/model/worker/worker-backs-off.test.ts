@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, type Match, readsIndex, refused, type WireFault } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
-const MINUTE = 60_000
 const ROWS = 60
 const marks = asks('BatchExecuteStatement', 'outbox', 'REMOVE', 'w#shop')
 const hangs: WireFault = () => new Promise(() => {})

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { pause } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { upTo } from '../../support/up-to.ts'
 import { runs } from '../runs.ts'
-import { MINUTE } from '../simulator/site.ts'
 import { neighborsOf, openWorkerSite, VOLUME, type WorkerSite } from '../simulator/worker-site.ts'
 
 /** Three polls of an idle worker, in virtual time. */

@@ -1,8 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { holds } from '../simulator/holds.ts'
-import { MINUTE, nameOf, openSite } from '../simulator/site.ts'
+import { nameOf, openSite } from '../simulator/site.ts'
 
 /** Three polls of an idle worker, in virtual time. */
 const FEW_POLLS_MS = 15_000

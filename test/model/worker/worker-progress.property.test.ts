@@ -3,9 +3,10 @@ import { it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { redrive } from '../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { faultsOf } from '../simulator/fault-arbitraries.ts'
 import { holds } from '../simulator/holds.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from '../simulator/site.ts'
+import { count, nameOf, openSite } from '../simulator/site.ts'
 
 const SECRET = 'ann@example.com'
 const HANDLERS = ['charge', 'mail']

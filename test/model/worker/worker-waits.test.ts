@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../src/consumer/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { upTo } from '../../support/up-to.ts'
 import { runs } from '../runs.ts'
-import { MINUTE } from '../simulator/site.ts'
 import { openWorkerSite, VOLUME, type WorkerSite } from '../simulator/worker-site.ts'
 
 const { seed } = runs(1)

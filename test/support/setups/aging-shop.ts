@@ -1,7 +1,8 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
-import { DAY, MINUTE, type WiredShop } from './wired-shop.ts'
+import { DAY, MINUTE } from '../durations.ts'
+import type { WiredShop } from './wired-shop.ts'
 
 type SweeperOptions = Parameters<typeof createSweeper>[0]
 

@@ -14,8 +14,6 @@ import { eventId } from '../identity.ts'
 import { commandName, fastClient } from '../services/fast-client.ts'
 import { createConsumerKit, type KitOptions, rowNames, type TestEvent } from './consumer-kit.ts'
 
-export const DAY = 86_400_000
-
 export type FailureKit = ReturnType<typeof createFailureKit>
 
 /** All that a role of the first version allows on the ledger, besides updates in a transaction. */

@@ -3,11 +3,11 @@ import { onTestFinished } from 'vitest'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
+import { HOUR } from '../durations.ts'
 import { type ThroughOptions, through } from '../faults/through.ts'
 import { startDynamo } from '../services/dynamo.ts'
 import { type Service, startSystem } from './system.ts'
 
-export const HOUR = 3_600_000
 /** Just over the default of `afterSeconds`. */
 export const LATER = 6 * HOUR + 60_000
 export const ANN = { by: 'ann', reason: 'the queue was purged' }

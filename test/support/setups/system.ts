@@ -14,9 +14,7 @@ import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { startSqsServer } from '../../../src/testing/sqs/sqs-server.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
-
-export const MINUTE = 60_000
-export const DAY = 86_400_000
+import { DAY } from '../durations.ts'
 
 export type Service = Omit<ConsumerOptions, 'name' | 'queue' | 'ledger'> & {
   /** Like a released consumer, it only sends copies. */

@@ -17,13 +17,11 @@ import { createFakeDynamo, type FakeDynamoOptions } from '../../../src/testing/d
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { createSqsService } from '../../../src/testing/sqs/sqs-server.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
+import { HOUR, MINUTE } from '../durations.ts'
 import { createWire, type WireFault } from '../faults/wire.ts'
 import { REGION } from '../outbox-rows.ts'
 import { fastClient, fastSqs } from '../services/fast-client.ts'
 
-export const MINUTE = 60_000
-export const HOUR = 3_600_000
-export const DAY = 86_400_000
 export const ANN = { by: 'ann' }
 export const WHY = { ...ANN, reason: 'a test' }
 

@@ -4,8 +4,8 @@ import { render } from '../../../src/cli/report.ts'
 import type { Notice } from '../../../src/ops/notice.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
+import { DAY } from '../../support/durations.ts'
 
-const DAY = 86_400_000
 const NONE = { count: 0, capped: false }
 const LISTS = { consumers: [], sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
 

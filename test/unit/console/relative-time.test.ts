@@ -1,9 +1,6 @@
 import { expect, it } from 'vitest'
 import { relativeTime } from '../../../src/console/page/relative-time.ts'
-
-const MINUTE = 60_000
-const HOUR = 60 * MINUTE
-const DAY = 24 * HOUR
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 
 it.each([
   ['in 7 days', 7 * DAY - 2000],

@@ -5,9 +5,9 @@ import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { HandlerStatus } from '../../../src/ops/status/failures.ts'
 import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
 import type { ConsumerResources } from '../../../src/ops/system.ts'
+import { HOUR } from '../../support/durations.ts'
 
 const at = 1_800_000_000_000
-const HOUR = 3_600_000
 const NONE = { count: 0, capped: false }
 const STOPPED = [{ region: 'eu-west-1', at: at - HOUR, agoMs: HOUR }] as never
 const VERIFIED = { at, checked: 9, unknown: 0, unaccounted: 0, events: [], unchecked: [], isLate: false }

@@ -2,13 +2,12 @@ import { describe, expect, it } from 'vitest'
 import { createSendState, relayRows } from '../../../src/dispatch/relay-rows.ts'
 import { beginRun } from '../../../src/relay/run.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
+import { HOUR } from '../../support/durations.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, keyOfRow, orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { proves } from '../../support/project/cases.ts'
 import { createFakeQueue } from '../../support/services/fake-queue.ts'
 import { createRelayWorld, driven, numbered, records } from '../../support/setups/relay-world.ts'
-
-const HOUR = 3_600_000
 
 describe('for events without a group, the relay', () => {
   it('sends 1,000 events in 100 full batches, ten batches at a time', async () => {

@@ -2,8 +2,9 @@ import { expect, it } from 'vitest'
 import { messageDue, stateOf } from '../../../src/ledger/format/state.ts'
 import { stopLedgerEntries } from '../../../src/ledger/operations/change-ledger-entry.ts'
 import { emptyLedgerEntry, readLedgerEntries } from '../../../src/ledger/store/ledger-entries.ts'
+import { DAY } from '../../support/durations.ts'
 import { asks, precededBy, refused } from '../../support/faults/wire.ts'
-import { DAY, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 function open(ids: readonly string[], shop = openWiredShop(), { inMs = 0, keepDays = 7, takes = true } = {}) {
   const ledger = { client: shop.system.dynamo, tableName: shop.ledgerTable, clock: shop.clock }

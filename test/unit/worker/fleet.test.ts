@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { readStatus } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
-const MINUTE = 60_000
 const LEASE = { leaseSeconds: 900 }
 const event = (key: string) => ({ key, data: key })
 const claimerOf = (kit: WiredWorkers, more: Pick<ClaimerOptions, 'tableName' | 'maxAttempts' | 'leaseSeconds'> = {}) =>

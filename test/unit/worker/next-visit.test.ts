@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, readsIndex, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
 
-const MINUTE = 60_000
 const LEASE = { leaseSeconds: 900 }
 const inGroup = (data: string) => ({ group: 'g', data })
 const readsGroup = asks('Query', 'G#shop/g"', 'BETWEEN')

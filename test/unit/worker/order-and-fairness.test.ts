@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, pause, redrive, resume, showEvent } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
-const MINUTE = 60_000
 const ALL = { by: 'ann', select: { all: true } } as const
 const event = (key: string) => ({ key, data: key })
 const inGroup = (count: number) => Array.from({ length: count }, (_, n) => ({ group: 'g', data: `g${n + 1}` }))

@@ -1,11 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { formatSequence } from '../../../src/event/event.ts'
 import { openTable, type TableOptions } from '../../../src/worker/table.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks } from '../../support/faults/wire.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
-
-const MINUTE = 60_000
 
 /** One shard of the index, filled with bare entries. Nothing visits their rows. */
 async function openShard() {

@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { type OutboxSystem, pause, readStatus } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
-
-const MINUTE = 60_000
 
 async function withWaitingGroup(reason: 'pause' | Error) {
   const kit = openWiredWorkers()

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -13,7 +14,6 @@ import {
 } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 
-const MINUTE = 60_000
 const event = (key: string) => ({ key, data: key })
 const expireLedger = ({ entries }: WiredWorkers): void => {
   for (const { pk, sk } of entries.items()) entries.delete(pk?.S ?? '', sk?.S)

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { listRetries, pause, resume } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
-const MINUTE = 60_000
 const PAUSES = asks('BatchGetItem', '"pause"')
 const TOMBSTONE: typeof PAUSES = (request) =>
   asks('BatchGetItem', '! forgotten')(request) && !request.text.includes('! hold')

@@ -10,8 +10,8 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { startDynamo } from '../../../support/services/dynamo.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 import { upTo } from '../../../support/up-to.ts'
 
@@ -19,7 +19,6 @@ const engine = await startDynamo()
 afterAll(engine.stop)
 afterEach(() => void vi.restoreAllMocks())
 
-const HOUR = 60 * MINUTE
 const REPLAY = 'replay --source shop --handler shop/pay'
 const OPTIONS = { source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
 const iso = (at: number): string => new Date(at).toISOString()

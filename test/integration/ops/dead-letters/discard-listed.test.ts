@@ -4,6 +4,7 @@ import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
 import { type DiscardRelatedOptions, discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -14,7 +15,7 @@ import {
   unanswered,
 } from '../../../support/faults/wire.ts'
 import { openFanOut } from '../../../support/setups/fan-out.ts'
-import { HOUR, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>

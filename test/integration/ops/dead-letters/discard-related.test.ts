@@ -14,9 +14,10 @@ import {
 import { readFromAllLedgers } from '../../../../src/ops/store/read-event.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
+import { DAY, HOUR } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
 import { declared, openFanOut } from '../../../support/setups/fan-out.ts'
-import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const broken = (): never => {

@@ -2,8 +2,9 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, HOUR } from '../../../support/durations.ts'
 import { asks, atEachRequest, type Match, precededBy, readsIndex, refused } from '../../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const BACK = { ...ANN, select: { handler: 'c/charge' }, as: 'c/pay' }

@@ -1,16 +1,9 @@
 import { describe, expect, it, vi } from 'vitest'
 import { redriveMessages } from '../../../../src/deprecated/ops.ts'
 import { discard, discardRelated, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
-import {
-  ANN,
-  entriesRefused,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  WHY,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { select: { all: true } } as const
 const BODIES = { 'one body': () => 'ping', 'different bodies': (n: number) => `ping ${n}` }

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, forget, pause, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, DAY, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const HOLD = { onDeadLetter: 'hold' } as const
 const warning = (late: string, ahead: string, groups = 'group g of shop') =>

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { discard, forget, redrive } from '../../../../src/ops/index.ts'
+import { HOUR } from '../../../support/durations.ts'
 import { awsError, transactionCanceled } from '../../../support/faults/faults.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
 import { otherDestination, queueOf, sweep } from '../../../support/setups/aging-shop.ts'
-import { ANN, HOUR, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
 

@@ -5,8 +5,9 @@ import type { LedgerRow } from '../../../../src/ledger/format/ledger-row.ts'
 import { findOldRuns } from '../../../../src/ops/dead-letters/old-runs.ts'
 import { discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import type { DeadItem } from '../../../../src/ops/stored-messages/dead-item.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const

@@ -5,17 +5,9 @@ import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
 import { readRows } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/faults/wire.ts'
-import {
-  ANN,
-  entriesRefused,
-  fail,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  WHY,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
 const HOLD = { handler: { onDeadLetter: 'hold' } } as const

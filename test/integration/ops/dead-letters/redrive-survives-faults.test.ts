@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { discard, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { transactionCanceled } from '../../../support/faults/faults.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
-import {
-  ANN,
-  DAY,
-  entriesRefused,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  WHY,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, forget, redrive, replay } from '../../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
-import { ANN, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
 const OPTIONS = { ignore: ['order.paid'] }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
 import { openFanOut } from '../../../support/setups/fan-out.ts'
-import { HOUR, MINUTE } from '../../../support/setups/wired-shop.ts'
 
 const MAILS = 60
 const restart = asks('UpdateItem', '"line ')

@@ -11,11 +11,12 @@ import {
   showEvent,
 } from '../../../../src/ops/index.ts'
 import { consoleRedrive } from '../../../support/dead-letters.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { asks, type Request, refused, unanswered } from '../../../support/faults/wire.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
-import { DAY, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const ALL = { select: { all: true }, by: 'ann', reason: 'a test' } as const

@@ -2,8 +2,9 @@ import { expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { actOnSelection } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const named = (name: string, more = {}) => Object.assign(new Error('it failed', more), { name })

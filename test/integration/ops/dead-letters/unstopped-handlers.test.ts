@@ -3,10 +3,11 @@ import { type ConsoleOptions, createConsoleApp } from '../../../../src/console/a
 import { on } from '../../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, redrive } from '../../../../src/ops/index.ts'
 import { runCommand } from '../../../support/command-line.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, precededBy } from '../../../support/faults/wire.ts'
 import { startDynamo } from '../../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
-import { ANN, entriesRefused, HOUR, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const ADVICE = '`discard --unfinished --handler c`'
 const OTHER = on('other', 'other', () => {})

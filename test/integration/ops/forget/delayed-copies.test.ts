@@ -3,8 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { forgetAndTrace } from '../../../../src/ops/forget/forget.ts'
 import { discard, forget, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, type Match, precededBy, refused } from '../../../support/faults/wire.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 const GROUP = { source: 'shop', group: 'g' }

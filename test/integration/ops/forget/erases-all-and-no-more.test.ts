@@ -2,10 +2,11 @@ import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { discard, type ForgetReport, forget, readStatus, redrive, showEvent } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 const G = { source: 'shop', group: 'g' }

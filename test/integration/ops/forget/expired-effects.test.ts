@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { discard, discardRelated, forget, replay } from '../../../../src/ops/index.ts'
-import { ANN, DAY, fail, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { DAY } from '../../../support/durations.ts'
+import { ANN, fail, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const RELATED = { ...ANN, related: true, onEstimate: () => true }
 const EVENTS = [{ source: 'shop', type: 'order.placed', key: 'effect', data: 'secret' }]

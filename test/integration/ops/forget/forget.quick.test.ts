@@ -3,9 +3,10 @@ import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { asks, precededBy } from '../../../support/faults/wire.ts'
 import { row } from '../../../support/outbox-rows.ts'
-import { DAY, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const ANN = { by: 'ann' }

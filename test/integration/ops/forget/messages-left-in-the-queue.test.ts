@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, forget, redrive } from '../../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, precededBy, refused } from '../../../support/faults/wire.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 async function send(shop: WiredShop, key: string, group = key): Promise<string> {
   const id = await shop.write({ key, group })

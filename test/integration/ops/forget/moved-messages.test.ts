@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { forget } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks } from '../../../support/faults/wire.ts'
-import { ANN, DAY, entriesRefused, HOUR, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 it.each([
   { fifo: true, by: 'SQS', days: 14 },

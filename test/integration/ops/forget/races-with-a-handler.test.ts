@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { type ForgetReport, forget } from '../../../../src/ops/index.ts'
+import { HOUR } from '../../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -10,15 +11,7 @@ import {
   refused,
   unanswered,
 } from '../../../support/faults/wire.ts'
-import {
-  ANN,
-  contains,
-  fail,
-  HOUR,
-  openWiredShop,
-  type Run,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { ANN, contains, fail, openWiredShop, type Run, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 const UNDELIVERED = { ...ANN, undelivered: true }

@@ -6,16 +6,8 @@ import { sampleRetention } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
-import {
-  ANN,
-  DAY,
-  fail,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  type Run,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, fail, openWiredShop, type Run, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const GROUP = { source: 'shop', group: 'zoë' }
 const RELATED = { ...ANN, related: true }

@@ -1,19 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { forget, pause, redrive, resume } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
-import {
-  ANN,
-  DAY,
-  entriesRefused,
-  HOUR,
-  MINUTE,
-  openWiredShop,
-  type WiredShop,
-} from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const K = { source: 'shop', key: 'k' }

@@ -7,9 +7,10 @@ import { createRelay } from '../../../../src/relay/relay.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { GRACE_MS } from '../../../../src/table/row.ts'
 import { streamRecord } from '../../../../src/testing/lambda-events.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { REGION, unorderedRow } from '../../../support/outbox-rows.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, DAY, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const SCAN = { ...ANN, onEstimate: () => true }
 const UNDELIVERED = { ...SCAN, undelivered: true }

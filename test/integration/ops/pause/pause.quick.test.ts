@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { listRetries, pause, readStatus, resume, showEvent } from '../../../../src/ops/index.ts'
-import { DAY, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 it('pausing a consumer stops all its handlers until the given time', async () => {
   const shop = openWiredShop({ names: ['mail', 'pay'] })

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../../../src/ops/index.ts'
 import { readUnfinished } from '../../../../src/ops/replay/unfinished.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import {
   asks,
   atEachRequest,
@@ -12,7 +13,7 @@ import {
   unanswered,
   type WireFault,
 } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const COUNTING = { onCounted: () => {} }
 const ALL = { source: 'shop', handlers: ['c/pay'], ...ANN, onEstimate: () => true }

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { redrive, replay } from '../../../../src/ops/index.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { MINUTE } from '../../../support/durations.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 type Options = Partial<Parameters<typeof replay>[1]>

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { discard, forget, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, followedBy, refused, unanswered } from '../../../support/faults/wire.ts'
 import { otherDestination, passDays, sweep } from '../../../support/setups/aging-shop.ts'
-import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 type Options = Partial<Parameters<typeof replay>[1]>

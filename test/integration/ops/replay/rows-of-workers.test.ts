@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { passDays, sweep } from '../../../support/setups/aging-shop.ts'
-import { ANN, DAY, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 /** A worker's `pay` handles an event at once, and `mail` only after `days`. Then a consumer takes over the table. */

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { forget, replay } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
-import { ANN, entriesRefused, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, entriesRefused, openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 const REPLAY = { ...ANN, source: 'shop', consumer: 'c', handlers: ['c/pay'], onEstimate: () => true }
 

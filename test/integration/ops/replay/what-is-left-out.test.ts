@@ -6,9 +6,9 @@ import { discard } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { runCommand } from '../../../support/command-line.ts'
+import { DAY } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { DAY } from '../../../support/setups/system.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

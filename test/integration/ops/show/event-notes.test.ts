@@ -4,7 +4,8 @@ import { on } from '../../../../src/consumer/index.ts'
 import { formatTime } from '../../../../src/ops/format.ts'
 import { showEvent } from '../../../../src/ops/index.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { MINUTE } from '../../../support/durations.ts'
+import { openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const notesOf = async ({ direct }: WiredShop, id: string) => (await showEvent(direct, { id }))?.notes
 

@@ -6,9 +6,9 @@ import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
+import { DAY, HOUR } from '../../../support/durations.ts'
 import { deny } from '../../../support/faults/through.ts'
-import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
-import { DAY } from '../../../support/setups/system.ts'
+import { ANN, createRecorder, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
 import { change, storeRoutes } from '../../../support/shown.ts'
 
 /**

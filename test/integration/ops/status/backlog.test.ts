@@ -11,7 +11,8 @@ import { longQueueNotices } from '../../../../src/ops/pause/in-flight.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { routesHash, routesUpdate } from '../../../../src/table/stored-routes.ts'
-import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 type Options = NonNullable<Parameters<typeof openWiredShop>[0]>

@@ -11,8 +11,9 @@ import { deniedCommitNotices, withDeniedCommit } from '../../../../src/ops/denie
 import { listRetries, type OutboxSystem, pause, showEvent } from '../../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const LAYOUT = { width: 999, systemFlags: '' }

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { createLedger, on } from '../../../../src/consumer/index.ts'
 import { readStatus } from '../../../../src/ops/index.ts'
-import { MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { MINUTE } from '../../../support/durations.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const DIFFERENCE = /ses is 100 runs in 1 h in slow\/send, but 14 runs in 1 s in fast\/send/

@@ -7,8 +7,9 @@ import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { forget, listRetries, type OutboxSystem, redrive, showEvent } from '../../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { simulateLimited } from '../../../lab/bench/simulated/limited-consumer.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, fail, MINUTE, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const limited = (runs: number, perSeconds: number) => openWiredShop({ handler: { rateLimit: { runs, perSeconds } } })

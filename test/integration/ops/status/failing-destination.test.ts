@@ -3,8 +3,9 @@ import { expect, it } from 'vitest'
 import { readStatus } from '../../../../src/ops/index.ts'
 import { createSweeper, type Publisher } from '../../../../src/relay/index.ts'
 import { HEARTBEAT_PK, heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { REGION } from '../../../support/outbox-rows.ts'
-import { MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 
 /** Sweeps 40 overdue events to one sound destination, and to others that fail until `fault.requests` is used up. */
 async function openFailing(reason: string, names = ['my topic'], requests = Number.POSITIVE_INFINITY) {

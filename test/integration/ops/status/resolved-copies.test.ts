@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { listDeadLetters, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
 

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { readStatus } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { MINUTE, openWiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const SES = { name: 'ses', runs: 1, perSeconds: 15 }

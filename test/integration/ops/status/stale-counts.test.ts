@@ -3,9 +3,10 @@ import { systemClock } from '../../../../src/base/clock.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { readStatus, showEvent } from '../../../../src/ops/index.ts'
 import { peekDlq } from '../../../../src/ops/store/sqs-queues.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { MINUTE, startSystem } from '../../../support/setups/system.ts'
+import { startSystem } from '../../../support/setups/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -1,8 +1,9 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type OutboxSystem, pause, readStatus } from '../../../../src/ops/index.ts'
+import { HOUR } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
-import { createRecorder, HOUR, startLossySystem } from '../../../support/setups/lossy-system.ts'
+import { createRecorder, startLossySystem } from '../../../support/setups/lossy-system.ts'
 
 /* `status` must not exit with 1 for a sound consumer of a standard queue, only because a message is in flight. */
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
-import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
 const moved = (shop: WiredShop, MessageGroupId: string) =>

@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, redrive, replay, showEvent, type VerifyOptions, verify } from '../../../../src/ops/index.ts'
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../support/setups/aging-shop.ts'
-import { DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { select: { all: true }, ...WHY } as const
 const MISSING = { source: 'shop', handlers: ['c/pay'], missing: true, dryRun: true, onEstimate: () => true, ...WHY }

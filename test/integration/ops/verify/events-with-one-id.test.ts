@@ -2,8 +2,8 @@ import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { forget } from '../../../../src/ops/index.ts'
-import { ANN, HOUR, LATER, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, LATER, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
 
 /* One id can stand for several events. What the ledger says about one of them must not hide the loss of another. */
 

@@ -3,17 +3,16 @@ import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
 import { isOvertaken } from '../../../../src/ops/verify/look-up.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { deny, through } from '../../../support/faults/through.ts'
 import {
   ANN,
   createRecorder,
-  HOUR,
   LATER,
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 const ALL = { select: { all: true }, ...ANN } as const
 const PAY = { name: 'shop/pay' }

@@ -2,15 +2,14 @@ import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import {
   ANN,
   createRecorder,
-  HOUR,
   LATER,
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 type World = Awaited<ReturnType<typeof startLossySystem>>
 

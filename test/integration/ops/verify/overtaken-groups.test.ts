@@ -4,8 +4,8 @@ import { describeVerified } from '../../../../src/cli/render-verified.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { redrive, replay, type VerifyResult } from '../../../../src/ops/index.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { ANN, createRecorder, startLossySystem, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
-import { MINUTE } from '../../../support/setups/system.ts'
 
 const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true }
 

@@ -5,6 +5,7 @@ import { type OutboxSystem, pause, redrive, type VerifyOptions, verify } from '.
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { judgeFindings } from '../../../../src/ops/verify/format-findings.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { through } from '../../../support/faults/through.ts'
 import {
@@ -13,7 +14,7 @@ import {
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { ANN, contains, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, contains, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const WARNING = expect.stringContaining('c has not finished 6 recent events, but its queue has 0 messages.')
 

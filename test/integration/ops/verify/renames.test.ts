@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
-import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true, ...ANN }
 

@@ -6,8 +6,8 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { createVerifyContext } from '../../../../src/ops/verify/context.ts'
 import { findingsOf } from '../../../../src/ops/verify/findings.ts'
 import { beginPass, continuePass } from '../../../../src/ops/verify/pass.ts'
-import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
-import { MINUTE } from '../../../support/setups/system.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, createRecorder, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const

@@ -1,15 +1,14 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import {
   ANN,
   createRecorder,
-  HOUR,
   LATER,
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 /**
  * Sets up a handler that is limited to one run per day and has just run. The rate limiter schedules the given events

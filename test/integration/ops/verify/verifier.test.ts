@@ -8,10 +8,10 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { readWholeState, writeVerifierState } from '../../../../src/ops/verify/dynamo-verifier-state.ts'
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { type Around, deny, type Request, through } from '../../../support/faults/through.ts'
 import { ANN, LATER, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 type World = Awaited<ReturnType<typeof startSystemWithVerifier>>
 

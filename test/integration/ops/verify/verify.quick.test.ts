@@ -1,8 +1,8 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { forget, pause, replay, resume, verify } from '../../../../src/ops/index.ts'
-import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
+import { ANN, createRecorder, LATER, startLossySystem } from '../../../support/setups/lossy-system.ts'
 
 const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, skipped: {} }
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })

@@ -6,18 +6,17 @@ import { runningVersionOf } from '../../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { writeLossResolution } from '../../../../src/ledger/operations/dynamo-verify.ts'
 import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { through } from '../../../support/faults/through.ts'
 import { createFailureKit } from '../../../support/setups/failure-kit.ts'
 import {
   ANN,
   createRecorder,
-  HOUR,
   LATER,
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { DAY, MINUTE } from '../../../support/setups/system.ts'
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const

@@ -2,8 +2,9 @@ import { describe, expect, it, vi } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { discardRelated, forget, pause, replay, showEvent, showMap } from '../../../../src/ops/index.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
+import { HOUR } from '../../../support/durations.ts'
 import { declared, openFanOut } from '../../../support/setups/fan-out.ts'
-import { ANN, createRecorder, HOUR, startLossySystem } from '../../../support/setups/lossy-system.ts'
+import { ANN, createRecorder, startLossySystem } from '../../../support/setups/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const CHANGES = ['a new handler', 'a new type', 'a new consumer'] as const

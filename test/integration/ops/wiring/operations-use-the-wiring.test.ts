@@ -10,8 +10,9 @@ import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publish
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { DAY, MINUTE, type Service } from '../../../support/setups/system.ts'
+import type { Service } from '../../../support/setups/system.ts'
 import { serveParameters, startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo

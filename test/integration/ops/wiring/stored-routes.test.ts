@@ -7,8 +7,9 @@ import { createPublisher, type Route } from '../../../../src/relay/destinations.
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { MINUTE, startSystem } from '../../../support/setups/system.ts'
+import { startSystem } from '../../../support/setups/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -3,10 +3,11 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { type Request, through } from '../../../support/faults/through.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { DAY, MINUTE, type Service, startSystem } from '../../../support/setups/system.ts'
+import { type Service, startSystem } from '../../../support/setups/system.ts'
 
 /* What the commands do where the record of the wiring is missing, denied, or has several versions. */
 

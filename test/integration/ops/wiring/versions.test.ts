@@ -11,8 +11,9 @@ import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
-import { DAY, MINUTE, startSystem } from '../../../support/setups/system.ts'
+import { startSystem } from '../../../support/setups/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

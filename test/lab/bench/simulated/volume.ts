@@ -1,6 +1,7 @@
 import { createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import { OUTBOX_TABLE } from '../../../../src/table/definition.ts'
 import { rowKey, scheduledShard } from '../../../../src/table/row.ts'
+import { HOUR } from '../../../support/durations.ts'
 import { createClients } from '../clients.ts'
 import { startEngine } from '../engine.ts'
 import { type Item, identities, pendingRow } from '../events.ts'
@@ -13,7 +14,6 @@ import { busyGroup } from './speed.ts'
 import { simulate } from './system.ts'
 import { readWiring } from './wiring.ts'
 
-const HOUR = 3_600_000
 const TIMERS = 100_000
 /** Two whole looks at the index. A longer backlog repeats them. */
 const BACKLOG = 64_000

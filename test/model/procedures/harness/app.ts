@@ -1,6 +1,6 @@
 import { type Handled, type Handler, type HandlerOptions, on, permanentError } from '../../../../src/consumer/index.ts'
 import type { Event, NewEvent } from '../../../../src/event/event.ts'
-import { MINUTE } from '../../simulator/site.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import type { EffectRecord } from './record.ts'
 import type { Order } from './stack.ts'
 

@@ -1,5 +1,6 @@
 import { expect } from 'vitest'
-import { type Audit, MINUTE, type Shop } from './shop.ts'
+import { MINUTE } from '../../../support/durations.ts'
+import type { Audit, Shop } from './shop.ts'
 
 /** Repeats `status` until it lists no handler for which `isOpen` is true. */
 export async function waitForStatus(

@@ -1,5 +1,6 @@
 import { expect } from 'vitest'
-import { MINUTE, SEEDS, type Shop } from './shop.ts'
+import { MINUTE } from '../../../support/durations.ts'
+import { SEEDS, type Shop } from './shop.ts'
 
 /** The incidents are many, so they get two of every five seeds. */
 export const FEW_SEEDS: readonly number[] = SEEDS.filter((_, n) => n % 5 < 2)

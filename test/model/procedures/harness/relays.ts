@@ -3,9 +3,9 @@ import { createRelay, createSweeper, type RelayOptions, type StreamRecord } from
 import { streamFilters } from '../../../../src/table/stream-filters.ts'
 import { matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
 import { streamRecord } from '../../../../src/testing/lambda-events.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import type { Process } from '../../simulator/process.ts'
 import type { Simulator } from '../../simulator/simulator.ts'
-import { MINUTE } from '../../simulator/site.ts'
 import type { Stack } from './stack.ts'
 
 const MAX_RECORD_AGE_MS = 23 * 60 * MINUTE

@@ -1,17 +1,16 @@
 import { expect, onTestFinished } from 'vitest'
 import type { NewEvent } from '../../../../src/event/event.ts'
 import type { VerifyResult } from '../../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { runs } from '../../runs.ts'
 import { openSimulator, REGION } from '../../simulator/simulator.ts'
-import { DAY, MINUTE } from '../../simulator/site.ts'
 import { createApp, eventOf, RECURRING_MS } from './app.ts'
 import { createRecord } from './record.ts'
 import { openRegion, type Region } from './region.ts'
 import { openSection, runLine, type Type } from './shell.ts'
 import { applyChange, type Change, type Order } from './stack.ts'
 
-export { DAY, eventOf, MINUTE }
-export const HOUR = 60 * MINUTE
+export { eventOf }
 export const REMINDER_MS = 20 * MINUTE
 
 const { numRuns, seed: FIRST_SEED } = runs(5)

@@ -7,8 +7,8 @@ import {
   timeOutside,
   withOwnPause,
 } from '../../../../src/ledger/pauses/pause-spans.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 
-const [MINUTE, HOUR] = [60_000, 3_600_000]
 const START = Date.UTC(2026, 0)
 
 it("a handler's repeated pauses during a five-day outage are recorded as one interval", () => {

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest'
 import { createLimits } from '../../../../src/ledger/rate-limits/dynamo-limits.ts'
 import { createFakeDynamo } from '../../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../../support/clock.ts'
+import { DAY } from '../../../support/durations.ts'
 import { addFaults, networkError } from '../../../support/faults/faults.ts'
 
-const DAY = 86_400_000
 const rateOf = (runs: number, perSeconds: number) => ({ name: 'provider', key: '', runs, perSeconds })
 
 function open() {

@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../../src/relay/run.ts'
 import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
 import { runs, TRIES_ALL } from '../../../model/runs.ts'
+import { MINUTE } from '../../../support/durations.ts'
 import { orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../../support/outbox-rows.ts'
 import { proves } from '../../../support/project/cases.ts'
 import { arrivals } from '../../../support/services/fake-queue.ts'
 import { createRelayWorld, driven, type RelayWorld } from '../../../support/setups/relay-world.ts'
 
-const MINUTE = 60_000
 const LONG = TRIES_ALL ? 20_000 : 4000
 const dayAgo = 1_700_000_000_000 - 24 * 60 * MINUTE
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)

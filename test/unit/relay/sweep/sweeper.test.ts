@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { beginRun } from '../../../../src/relay/run.ts'
 import { sweep } from '../../../../src/relay/sweep/sweeper.ts'
 import { HEARTBEAT_PK } from '../../../../src/table/heartbeat.ts'
+import { HOUR, MINUTE } from '../../../support/durations.ts'
 import {
   deadRow,
   keyOfRow,
@@ -15,8 +16,6 @@ import { proves } from '../../../support/project/cases.ts'
 import { arrivals } from '../../../support/services/fake-queue.ts'
 import { createRelayWorld, driven, type RelayWorld, records } from '../../../support/setups/relay-world.ts'
 
-const MINUTE = 60_000
-const HOUR = 60 * MINUTE
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 const events = (world: RelayWorld) => world.store.all().filter((row) => !row['pk']?.S?.startsWith('H#'))
 const pending = (world: RelayWorld) => events(world).filter((row) => stateOf(row) === 'pending').length

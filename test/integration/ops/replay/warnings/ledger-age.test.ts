@@ -1,9 +1,10 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../../src/ops/index.ts'
+import { DAY, HOUR } from '../../../../support/durations.ts'
 import { asks, refused, type WireFault } from '../../../../support/faults/wire.ts'
 import { passDays, sweep } from '../../../../support/setups/aging-shop.ts'
-import { ANN, DAY, HOUR, openWiredShop } from '../../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop } from '../../../../support/setups/wired-shop.ts'
 
 const describesLedger = asks('DescribeTable', 'ledger-c')
 

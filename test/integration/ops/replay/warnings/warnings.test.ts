@@ -2,10 +2,11 @@ import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../../src/ops/index.ts'
 import { routesKey } from '../../../../../src/table/stored-routes.ts'
+import { DAY } from '../../../../support/durations.ts'
 import { asks, refused } from '../../../../support/faults/wire.ts'
 import { REGION } from '../../../../support/outbox-rows.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../../support/setups/aging-shop.ts'
-import { ANN, DAY, openWiredShop, type WiredShop } from '../../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../../../support/setups/wired-shop.ts'
 
 const start = ({ system }: WiredShop, more: Partial<ReplayOptions> = {}) =>
   replay(system, { source: 'shop', handlers: ['c/pay'], dryRun: true, onEstimate: () => true, ...ANN, ...more })
