@@ -3,6 +3,7 @@ import { createQueueRegistry, type LocalQueue } from '../../../../src/testing/sq
 import type { WireEntry } from '../../../../src/testing/sqs/sqs-rules.ts'
 import { createProcess } from '../../../model/simulator/process.ts'
 import { createScheduler } from '../../../model/simulator/scheduler.ts'
+import { throwError } from '../../../support/faults/faults.ts'
 import { retryThrottled } from '../../../support/faults/sdk-retry.ts'
 import { commandName } from '../../../support/services/fast-client.ts'
 import { randomFor } from '../../chaos/faults/decide-fault.ts'
@@ -46,7 +47,9 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
     stops: ignore,
   })
   const tripMs = (kind: keyof typeof TRIP_MS): number => TRIP_MS[kind] * (0.7 + 0.6 * random())
-  const dynamo = createTimedDynamo(clock, tripMs, throttling)
+  /** Ends the simulation with an error. The product would catch one that a client or a handler throws. */
+  const fail = (rule: string): void => void scheduler.in(0, () => throwError(rule))
+  const dynamo = createTimedDynamo(clock, tripMs, fail, throttling)
   const registry = createQueueRegistry(clock)
   for (const { name, visibilitySeconds } of wiring.queues)
     registry.create(name, { VisibilityTimeout: String(visibilitySeconds) })
@@ -106,6 +109,7 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
   return {
     scheduler,
     clock,
+    fail,
     tables: dynamo.fake,
     usage: dynamo.usage,
     sqsRequests,

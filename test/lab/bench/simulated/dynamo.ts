@@ -28,6 +28,7 @@ type Request = TransactWriteItemsInput & {
 export function createTimedDynamo(
   clock: Clock,
   tripMs: (kind: 'read' | 'write' | 'transaction') => number,
+  fail: (rule: string) => void,
   throttling?: Throttling,
 ) {
   const admits = createThrottle(clock, throttling)
@@ -40,7 +41,7 @@ export function createTimedDynamo(
   })
   const usage = { writeUnits: 0, readUnits: 0, transactions: 0 }
   fake.table(fake.outboxTable).onChange(({ before, after }) => {
-    if (itemSize(after ?? {}) > 1024) throw new Error('the bill is right only for rows of up to 1 KB')
+    if (itemSize(after ?? {}) > 1024) fail('the bill is right only for rows of up to 1 KB')
     // An entry of the index costs a unit when it is written, and one when it is removed.
     if (before?.shard?.S !== after?.shard?.S) usage.writeUnits += [before?.shard, after?.shard].filter(Boolean).length
   })

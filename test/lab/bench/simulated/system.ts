@@ -50,7 +50,7 @@ function createSystem(setup: Setup) {
   const handle = async ({ data }: { readonly data: unknown }, handler: string): Promise<void> => {
     const { n } = data as { n: number }
     const event = events[n]
-    if (event === undefined || runs.has(`${n} ${handler}`)) throw new Error('an event was handled twice')
+    if (event === undefined || runs.has(`${n} ${handler}`)) return cloud.fail('an event was handled twice')
     runs.add(`${n} ${handler}`)
     event.started ||= scheduler.now()
     if (handlerMs !== undefined) await clock.sleep(handlerMs(event))
