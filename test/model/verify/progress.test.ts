@@ -78,10 +78,15 @@ describe('a long group', LONG, () => {
 
     let scans = 0
     const failing: typeof runVerifier = (system, run) => {
-      const dynamo = through(system.dynamo, async ({ name, input }, send) => {
-        if (JSON.stringify(input).includes(proof) || (name === 'Scan' && ++scans > 1)) throw awsError(error)
-        return send()
-      })
+      const withoutProof = through(system.dynamo, ({ input }, send) =>
+        JSON.stringify(input).includes(proof) ? Promise.reject(awsError(error)) : send(),
+      )
+      // The second Scan ends the invocation, unless a timeout has already ended it.
+      const dynamo = through(
+        withoutProof,
+        ({ name }, send) => (name === 'Scan' && ++scans > 1 ? Promise.reject(awsError(error)) : send()),
+        { mayBeUnmet: error === 'TimeoutError' },
+      )
       return runVerifier({ ...system, dynamo }, run)
     }
     await expect(world.invoke(TINY_LEDGER, failing)).rejects.toMatchObject({ name: error })
