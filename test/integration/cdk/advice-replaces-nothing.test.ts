@@ -60,7 +60,7 @@ function aliased(stack: Stack) {
 
 const withKey: Build = (stack) => shop(stack, {}, { encryptionKey: new Key(stack, 'Key') })
 const STREAM = { stream: StreamViewType.NEW_AND_OLD_IMAGES }
-const HOUR = { visibilityTimeout: Duration.hours(1) }
+const LONG_VISIBILITY = { visibilityTimeout: Duration.hours(1) }
 
 const CASES: Readonly<Record<string, Case>> = {
   "starting the move to a FIFO queue for `onDeadLetter: 'hold'`": {
@@ -94,9 +94,9 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   'fixing the props beside an existing queue': {
     deployed: (stack) => shop(stack, ownQueues(stack)),
-    mistaken: (stack) => shop(stack, { ...ownQueues(stack), fifo: true, queueName: 'shop.fifo', ...HOUR }),
+    mistaken: (stack) => shop(stack, { ...ownQueues(stack), fifo: true, queueName: 'shop.fifo', ...LONG_VISIBILITY }),
     advice: /Leave fifo out.* Leave queueName out.* Set visibilityTimeout where you create the queue/,
-    fixed: (stack) => shop(stack, ownQueues(stack, HOUR)),
+    fixed: (stack) => shop(stack, ownQueues(stack, LONG_VISIBILITY)),
   },
   'giving an existing table a stream, but no name': {
     deployed: (stack) => ownTable(stack),

@@ -5,7 +5,7 @@ import { quotedIn, readSection } from '../../support/project/pages.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
 import { eventOf, openShop, SEEDS } from './harness/shop.ts'
 
-/* The decisions of the page and of its repairs. Their shell blocks are pasted by test/e2e/drills/bad-release.drill.ts. */
+/* The decisions of the page and of its repairs. The drills of the same names in test/e2e/drills paste their shell blocks. */
 
 const PAGE = 'operate/bad-release.md'
 const [SEED = 1] = SEEDS
