@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 901_019,
-  sweeper: 895_740,
-  'all-destinations': 1_012_538,
-  verifier: 996_784,
-  relayAboveClients: 64_315,
-  consumerAboveClients: 219_547,
+  relay: 901_278,
+  sweeper: 896_002,
+  'all-destinations': 1_012_802,
+  verifier: 1_001_596,
+  relayAboveClients: 64_452,
+  consumerAboveClients: 221_039,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
