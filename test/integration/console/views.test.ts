@@ -34,7 +34,7 @@ it.each([
 })
 
 it("an event's timeline shows the error and stack trace of a dead-lettered follow-up event", async () => {
-  const stack = [expect.stringMatching(/views\.test\.ts\S*:8:/)]
+  const stack = [expect.stringMatching(/views\.test\.ts\S*:9:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
     { id, handled: 'done', stateName: 'handled' },
     {
