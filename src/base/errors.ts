@@ -1,5 +1,5 @@
 import { redactUrls } from './credentials.ts'
-import { isObject } from './members.ts'
+import { isObject, isText } from './members.ts'
 import { CAUSED_BY, ELLIPSIS } from './stored-texts.ts'
 
 /**
@@ -19,9 +19,9 @@ export const RETRYABLE = {
   /** An option or setting is unknown, missing or out of range. Nothing was done. Fix the configuration. */
   INVALID_SETTING: false,
   /**
-   * The transaction exceeds a limit of DynamoDB: 100 actions, 4 MB, 400 KB for one item, one action for each item. Nothing was
-   * written. Make it smaller. If you split a `transact`, its parts are not atomic together. Each needs an event with its
-   * own `key`, and the same items in a retry.
+   * DynamoDB rejects one of the writes as invalid, or the transaction exceeds a limit: 100 actions, 4 MB, 400 KB for one
+   * item, one action for each item. Nothing was written. Fix the write, or make the transaction smaller. If you split a
+   * `transact`, its parts are not atomic together. Each needs an event with its own `key`, and the same items in a retry.
    */
   INVALID_TRANSACTION: false,
   /**
@@ -207,11 +207,31 @@ export function storableText(text: string, maxBytes = MAX_REASON_BYTES): string 
  * Accepts any value, because a handler can throw anything.
  */
 export function thrownReason(error: unknown): string {
-  if (isOutboxError(error, 'PERMANENT')) return thrownMessage(error)
-  const texts = [error, ...causesOf(error).slice(-1)].map((one) =>
-    propertyOf(one, 'message') === undefined ? thrownMessage(one) : `${errorName(one)}: ${thrownMessage(one)}`,
-  )
-  return reasonWithCause(texts)
+  const rootCause = causesOf(error).slice(-1)
+  if (isOutboxError(error, 'PERMANENT'))
+    return reasonWithCause([thrownMessage(error), ...rootCause.flatMap((one) => invalidActionText(one) ?? [])])
+  return reasonWithCause([error, ...rootCause].map((one) => invalidActionText(one) ?? errorText(one)))
+}
+
+function errorText(error: unknown): string {
+  const message = thrownMessage(error)
+  return propertyOf(error, 'message') === undefined ? message : `${errorName(error)}: ${message}`
+}
+
+/** Matches DynamoDB's words in a reason from {@link invalidActionText}. Such reasons are stored, so never reword it. */
+export const INVALID_ACTION = /TransactItems\[\d+\]: .*/
+
+/**
+ * Says why DynamoDB canceled a transaction as invalid, because the exception's own message lists only codes. The text can
+ * contain a user's value. So it is not part of {@link thrownMessage}, which `ctx.logger` prints.
+ */
+function invalidActionText(error: unknown): string | undefined {
+  const reasons = propertyOf(error, 'CancellationReasons')
+  if (!Array.isArray(reasons)) return undefined
+
+  const index = reasons.findIndex((reason) => propertyOf(reason, 'Code') === 'ValidationError')
+  const said = propertyOf(reasons[index], 'Message')
+  return isText(said) ? failureReason(`${errorName(error)}: TransactItems[${index}]: ${said}`) : undefined
 }
 
 /**

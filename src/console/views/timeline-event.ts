@@ -1,3 +1,4 @@
+import { INVALID_ACTION } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
@@ -148,15 +149,17 @@ function asPageStep({ textWithoutPages, ...step }: RunStep): Step {
  * Builds timeline steps from a ledger row, which stores only the recent failed attempts and the latest state change.
  */
 function storedSteps(row: HandlerState): readonly RunStep[] {
+  const { state, text, textWithoutPages, failure, thrown } = describeState(row)
+  // Only the reason of the last failure says why DynamoDB found a write invalid. The stored errors do not.
+  const refusal = INVALID_ACTION.test(failure ?? '') ? failure : undefined
   const failed = (row.errors ?? []).map((error) => ({
     at: error.at,
     state: 'failed',
     text: `attempt ${error.attempt} failed`,
-    failure: `${error.name}: ${error.message}`,
+    failure: (error === thrown ? refusal : undefined) ?? `${error.name}: ${error.message}`,
     stack: stackOf(error),
   }))
 
-  const { state, text, textWithoutPages, failure, thrown } = describeState(row)
   return thrown === undefined
     ? [...failed, { at: row.changed, state, text, ...omitUndefined({ textWithoutPages, failure }) }]
     : failed

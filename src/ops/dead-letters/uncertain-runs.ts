@@ -1,3 +1,4 @@
+import { INVALID_ACTION } from '../../base/errors.ts'
 import { TIME_RAN_OUT } from '../../base/stored-texts.ts'
 import type { FailedAttempt, LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { wasHandledBefore } from '../../ledger/format/state.ts'
@@ -137,12 +138,15 @@ const SERVER_ERROR = /(?<![\w.,/#$-])50[02](?!\w|[.,-]\d| (ms|bytes|char|cents))
 /** Stripe's client drops the status of a response that is not JSON, such as a gateway's 502 or 504. */
 const UNREADABLE_RESPONSE = /Invalid JSON received from the Stripe API/
 
-function noAnswerIn(text: string): How | undefined {
-  if (TIMED_OUT.test(text) || text.includes(TIME_RAN_OUT)) return 'timed out'
+/** DynamoDB's reason for an invalid action is left out, because it can quote a name such as `:timeout`. */
+function noAnswerIn(whole: string): How | undefined {
+  const text = whole.replace(INVALID_ACTION, '')
+  if (TIMED_OUT.test(text) || whole.includes(TIME_RAN_OUT)) return 'timed out'
   return DISCONNECTED.test(text) ? 'lost its connection' : undefined
 }
 
-function serverErrorIn(text: string): How | undefined {
+function serverErrorIn(whole: string): How | undefined {
+  const text = whole.replace(INVALID_ACTION, '')
   if (SERVER_ERROR.test(text)) return GOT_SERVER_ERROR
   return UNREADABLE_RESPONSE.test(text) ? GOT_UNREADABLE_RESPONSE : undefined
 }

@@ -93,7 +93,7 @@ function statusOf(error: unknown): number | undefined {
  * Returns the first error in the chain of causes that has a known name, an HTTP status or a code. This is needed
  * because a framework that sends the request may wrap the SDK's error.
  */
-function findKnown(error: unknown): unknown {
+export function findKnown(error: unknown): unknown {
   let current = error
   for (let depth = 0; depth < 5 && isObject(current); depth++) {
     if (KINDS.has(errorName(current)) || statusOf(current) !== undefined || propertyOf(current, 'code') !== undefined)

@@ -134,6 +134,10 @@ export function explainInvalid(text: unknown): string | undefined {
 
 const KEYS = 'Use exactly the key attributes of the table, with their types.'
 const NAMES = 'Define placeholders in ExpressionAttributeNames and ExpressionAttributeValues.'
+const DEFAULT_VALUE = 'Give it a default with if_not_exists, or use ADD for a number.'
+const TYPES = 'Check the types of the stored attribute and of your value.'
+const INDEX_KEY_SIZE = 'A partition key can have 2,048 bytes, and a sort key 1,024.'
+const INDEX_KEY_TYPE = 'Use the type that the index defines for its key.'
 const RULES: readonly (readonly [rule: RegExp, advice: string])[] = [
   [/Missing the key .+? in the item/, KEYS],
   [/Type mismatch for (index )?key .+? expected: \w+ actual: \w+/i, KEYS],
@@ -142,6 +146,18 @@ const RULES: readonly (readonly [rule: RegExp, advice: string])[] = [
   [/reserved keyword: \w+/, `Use a placeholder such as #name instead. ${NAMES}`],
   [/An expression attribute \w+ used in (expression|the document path) is not defined; attribute \w+: \S+/, NAMES],
   [/Transaction request cannot include multiple operations on one item/, 'Combine them into one action.'],
+  [/The provided expression refers to an attribute that does not exist in the item/, DEFAULT_VALUE],
+  [/The document path provided in the update expression is invalid for update/, 'Create its map or list first.'],
+  [/An operand in the update expression has an incorrect data type/, TYPES],
+  [/Type mismatch for attribute to update/, TYPES],
+  [/Item size (to update )?has exceeded the maximum allowed size/, 'An item can have 400 KB. Split it.'],
+  [/The update expression attempted to update the secondary index key beyond allowed size limits/, INDEX_KEY_SIZE],
+  [/The update expression attempted to update the secondary index key to unsupported type/, INDEX_KEY_TYPE],
+  [
+    /Number overflow\. Attempting to store a number with magnitude larger than supported range/,
+    'Keep it below 1E+126.',
+  ],
+  [/Nesting Levels have exceeded supported limits/, 'Maps and lists can be nested 32 levels deep.'],
 ]
 
 const CREDENTIALS: ReadonlySet<string> = new Set([

@@ -137,6 +137,15 @@ describe('outbox.transact', () => {
       { reason: 'ValidationError', index: 0 },
     ],
     [
+      "INVALID_TRANSACTION with DynamoDB's explanation if a library has wrapped its error",
+      new Error('failed', {
+        cause: reasons({ Code: 'ValidationError', Message: 'Type mismatch for attribute to update' }, { Code: 'None' }),
+      }),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused writes[0] (ValidationError). Nothing was written. DynamoDB says: "Type mismatch for attribute to update". Check the types of the stored attribute and of your value.',
+      { reason: 'ValidationError', index: 0 },
+    ],
+    [
       'INVALID_TRANSACTION naming the event that DynamoDB rejected',
       transactionCanceled('None', 'ValidationError'),
       'INVALID_TRANSACTION',

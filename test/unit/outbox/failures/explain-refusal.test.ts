@@ -79,6 +79,16 @@ it.each([
   ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
   ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
   ['', 'Transaction request cannot include multiple operations on one item'],
+  // AWS's API reference lists these for the cancellation reason `ValidationError`.
+  ['', 'The update expression attempted to update the secondary index key beyond allowed size limits'],
+  ['', 'The update expression attempted to update the secondary index key to unsupported type'],
+  ['', 'An operand in the update expression has an incorrect data type'],
+  ['', 'Item size to update has exceeded the maximum allowed size'],
+  ['', 'Number overflow. Attempting to store a number with magnitude larger than supported range'],
+  ['', 'Type mismatch for attribute to update'],
+  ['', 'Nesting Levels have exceeded supported limits'],
+  ['', 'The document path provided in the update expression is invalid for update'],
+  ['The value secret: ', 'The provided expression refers to an attribute that does not exist in the item'],
 ])('the error quotes the reason from DynamoDB\'s message "%s%s", which contains no item data', (before, rule) => {
   expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
   expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
