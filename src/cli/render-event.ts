@@ -14,7 +14,6 @@ import type { Blocker } from '../ops/show/waits-behind.ts'
 import { stateNameInCounts, stateNameInHandler, stateNameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
 import type { DeadItem, PartialEventNames } from '../ops/stored-messages/dead-item.ts'
-import { LOST_TEXT } from '../ops/verify/format-findings.ts'
 import { type HandlerProgress, handlersWithoutRow, progressText } from '../ops/wiring/handler-progress.ts'
 import { rowNames } from '../table/row.ts'
 import type { Field } from './render.ts'
@@ -56,7 +55,6 @@ export function describeEvent(view: EventView | InternalEventView, { isScanned =
       ...handlersWithoutRow(view).map(missingFields),
       ...unexplained.map(letterFields),
     ].map(fields),
-    view.lost && LOST_TEXT,
     notSentText(view) ?? (isUnseen && 'No known handler has started it.'),
     view.notes?.map(describeNote),
     chain && describeChain(chain, id),

@@ -11,7 +11,6 @@ import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../o
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
 import { withRegionFlags } from '../ops/doctor/deployment.ts'
-import { NOT_IN_SOURCE } from '../ops/format.ts'
 import { readMap } from '../ops/map/read-map.ts'
 import type { FindFunction } from '../ops/show/event-notes.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
@@ -21,7 +20,7 @@ import { undefinedIfEmpty } from '../ops/unchecked.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { ApiResponses, ConsoleInfo, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
-import { readEffectTotals, readEventDetails } from './views/event-details.ts'
+import { notFoundText, readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
@@ -122,10 +121,6 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
-function notFound({ req }: Context): string {
-  return req.query('source') === undefined ? 'Event not found.' : `Event not found. ${NOT_IN_SOURCE}`
-}
-
 function addReads(
   app: Hono,
   { system, about, deployment, profile, findFunction, declared, emits, dev }: ConsoleOptions,
@@ -137,7 +132,7 @@ function addReads(
   ) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
-      return found === undefined ? c.json({ error: notFound(c) }, 404) : c.json(found as object)
+      return found === undefined ? c.json({ error: notFoundText(c.req.query(), about) }, 404) : c.json(found as object)
     })
 
   answer('about', async () => about)

@@ -4,20 +4,26 @@ import type { ApiResponses } from '../views/api.ts'
 import { now } from './now.ts'
 
 const TOKEN = 'token'
+/** This tab's token. A later command on the same port stores another one, and may serve another system. */
+let token: string | null = null
 
 /**
  * Moves the access token from the URL fragment to `localStorage`. The CLI puts it in the fragment because browsers
  * never send that part to a server.
  */
 export function keepToken(): void {
+  // A pasted address may differ only in its fragment, and the browser then does not load the page again.
+  addEventListener('hashchange', () => location.reload())
+  token = location.hash.slice(1) || localStorage.getItem(TOKEN)
   if (location.hash.length < 2) return
+
   localStorage.setItem(TOKEN, location.hash.slice(1))
   history.replaceState(null, '', location.pathname + location.search)
 }
 
 /** Calls the console's API. If the request fails, throws an error with the server's message. */
 async function request(path: string, init: RequestInit = {}): Promise<unknown> {
-  const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN)}` }
+  const headers = { authorization: `Bearer ${token}` }
   const answer = await fetch(`/api/${path}`, { ...init, headers }).catch(() => {
     throw new Error('The command behind this page has stopped. Start it again, and open the address that it prints.')
   })

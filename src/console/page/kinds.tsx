@@ -42,7 +42,7 @@ function Kind({
             <ul>
               {shown.map((event) => (
                 <li key={event.id}>
-                  <a href={eventAddress(event.id)}>{nameOf(event)}</a>
+                  <a href={eventAddress(event.id, event)}>{nameOf(event)}</a>
                 </li>
               ))}
             </ul>

@@ -165,15 +165,26 @@ export function Command({ args }: { readonly args: readonly string[] | string })
 
 /**
  * Returns the URL of an event's screen. The id is a query parameter, because a browser would normalize an id such as
- * `..` in the path.
+ * `..` in the path. Pass `names` if no handler may have started the event, because only a scan finds it without them.
  */
-export function eventAddress(id: string, more: Readonly<Record<string, string>> = {}): string {
-  return `/event?${new URLSearchParams({ id, ...more })}`
+export function eventAddress(
+  id: string,
+  names: PartialEventNames = {},
+  more: Readonly<Record<string, string>> = {},
+): string {
+  return `/event?${new URLSearchParams({ id, ...nameQuery(names), ...more })}`
 }
 
-export function EventLink({ id, type }: { readonly id: string; readonly type?: string | undefined }) {
+function nameQuery({ source, key, group, sequence }: PartialEventNames): Readonly<Record<string, string>> {
+  if (source === undefined) return {}
+  if (group !== undefined && sequence !== undefined) return { source, group, sequence: String(sequence) }
+  return key === undefined ? { source } : { source, key }
+}
+
+/** Call it as a function, because JSX reserves the name `key`. */
+export function EventLink({ id, type, ...names }: PartialEventNames & { readonly id: string }) {
   return (
-    <a href={eventAddress(id)}>
+    <a href={eventAddress(id, names)}>
       <Name text={type ?? id} />
     </a>
   )

@@ -24,8 +24,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
           <li key={id} class={stateName} style={{ '--indent': Math.min(depth - top, MAX_INDENT) }}>
             <div class="line">
               <h3>
-                {id === current ? <Name text={type ?? id} /> : <EventLink id={id} type={type} />}{' '}
-                <small>{nameOf(event)}</small>
+                {id === current ? <Name text={type ?? id} /> : EventLink(event)} <small>{nameOf(event)}</small>
               </h3>
               <small>
                 {(writtenBy ?? source) && `from ${writtenBy ?? source}`} <Time at={created} />

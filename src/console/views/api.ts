@@ -213,6 +213,8 @@ export type ApiResponses = {
     readonly causes: readonly RootCause[]
     /** Set if one of the `notes` may need the operator to act. */
     readonly hasWarnings?: boolean
+    /** When the newest dead letter has failed. Unlike their count, it changes if a redriven one fails again. */
+    readonly lastLetterAt?: number | undefined
   }
   readonly map: SystemMap
   readonly events: EventList

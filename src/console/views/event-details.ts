@@ -1,8 +1,10 @@
 import { omitUndefined } from '../../base/members.ts'
+import { commandLine, fullCommand } from '../../ops/command-line.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
-import { type EventRef, readEventById } from '../../ops/find/find-event.ts'
+import { confirmName, type EventRef, type NamedRef, readEventById } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
+import { NOT_IN_SOURCE } from '../../ops/format.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
 import {
   type InternalEventView,
@@ -19,7 +21,7 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
 import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
-import type { ApiResponses, DevTools, EventDetails } from './api.ts'
+import type { ApiResponses, ConsoleInfo, DevTools, EventDetails } from './api.ts'
 import { ownSteps, timelineEventOf } from './timeline-event.ts'
 import { readWholeChain } from './whole-chain.ts'
 
@@ -36,6 +38,7 @@ import { readWholeChain } from './whole-chain.ts'
 /**
  * The parameters of the URL:
  * - the event: `id`, or `source` with `key` and `exact`, or `source` with `group` and `sequence`
+ * - `id` together with such a name: the id decides, and the name saves a scan
  * - `scan`: allows scanning large tables to find it
  * - `data=yes`: includes its body
  * - `page` or `fold=yes`: the form of the timeline
@@ -85,10 +88,31 @@ function searchOptionsOf(query: Query): SearchOptions {
 }
 
 async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {
-  const { id = '', source, key = '', exact, group, sequence } = query
-  if (source === undefined) return { id: oneId(await resolveIds(system, [id], search)) }
+  const { id = '' } = query
+  const named = nameIn(query)
+  if (named !== undefined && id === '') return named
+
+  const confirmed = named && (await confirmName(system, named, id))
+  return confirmed ?? { id: oneId(await resolveIds(system, [id], search)) }
+}
+
+/** An event without a key is stored under its id. */
+function nameIn({ id = '', source, key = id, exact, group, sequence }: Query): NamedRef | undefined {
+  if (source === undefined) return undefined
   if (group === undefined) return { source, key, exact: exact !== undefined }
   return { source, group, sequence: Number(sequence) }
+}
+
+/** Says why an event was not found. For a deployed system, it ends with the command that scans the tables. */
+export function notFoundText(query: Query, { mode, options }: ConsoleInfo): string {
+  const { id, source = '', key, exact, group, sequence, scan } = query
+  const text = `Event not found. ${id ? 'It was never written, or it has expired.' : NOT_IN_SOURCE}`
+  if (mode === 'dev' || scan !== undefined) return text
+
+  const isShort = key !== undefined && exact === undefined
+  const [args, flags] = isShort ? [[source, key], {}] : [[source], { key, group, sequence }]
+  const command = id ? commandLine('show', [id], { scan: true }) : commandLine('show', args, { ...flags, scan: true })
+  return `${text} Or only a scan finds it: npx ${fullCommand(command, options)}`
 }
 
 async function readFolded(system: CheckedSystem, view: InternalEventView, dev: DevTools | undefined): Promise<Related> {

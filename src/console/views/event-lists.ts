@@ -108,9 +108,11 @@ async function listLocalEvents(system: CheckedSystem, dev: DevTools): Promise<Ev
 
 async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
   const limit = MAX_SEARCHED
-  const [retries, dead, ...lists] = await Promise.all([
+  const [retries, dead, ofWorkers, ...lists] = await Promise.all([
     listRetries(system, { limit }),
     listDeadLetters(system, { limit }),
+    // Without their sources, only a scan finds the rows of workers.
+    system.workerSources?.length ? listRows(system, { state: 'worker', limit }) : { rows: [], more: false },
     ...(['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state, limit })),
   ])
 
@@ -130,10 +132,12 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
   )
 
   const worst = [...Map.groupBy(failed, ({ id }) => id).values()].flatMap((own) => worstOf(own) ?? [])
-  const lines = [...worst, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
+  // The last line of an id wins. A worker's row stays pending while it is retried, so the ledger says more.
+  const lines = [...ofWorkers.rows.map(lineOf), ...worst, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
   return {
     events: [...new Map(lines.map((line) => [line.id, line])).values()],
-    more: (retries.next ?? dead.next) !== undefined || dead.hidden > 0 || lists.some(({ more }) => more),
+    more:
+      (retries.next ?? dead.next) !== undefined || dead.hidden > 0 || [ofWorkers, ...lists].some(({ more }) => more),
     unchecked: [...new Set([...(retries.unchecked ?? []), ...(dead.unchecked ?? [])])],
   }
 }

@@ -63,9 +63,9 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
       count: some.length,
       failures: failures.slice(0, MAX_FAILURES),
       otherFailures: failures.slice(MAX_FAILURES).reduce((sum, one) => sum + one.count, 0),
-      examples: some.slice(0, MAX_EXAMPLES).map(({ id, key, group, sequence }) => ({
+      examples: some.slice(0, MAX_EXAMPLES).map(({ id, source, key, group, sequence }) => ({
         id,
-        ...omitUndefined({ key, group, sequence }),
+        ...omitUndefined({ source, key, group, sequence }),
       })),
     }
   }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)

@@ -29,6 +29,7 @@ export async function readHealth(
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
 
+  const { lastLetterAt } = read
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
@@ -42,7 +43,7 @@ export async function readHealth(
       ...status.notes.filter(isDanger).map(asCause),
       ...findRootCauses({ ...status, handlers }, system.consumers),
     ]
-    return { ...toPublicStatus(status), notes: named, causes, hasWarnings: status.notes.some(isWarning) }
+    return { ...toPublicStatus(status), lastLetterAt, notes: named, causes, hasWarnings: status.notes.some(isWarning) }
   }
 
   const broken = dev
@@ -72,6 +73,7 @@ export async function readHealth(
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
   return {
     ...toPublicStatus({ ...status, concerns: all }),
+    lastLetterAt,
     causes,
     notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],
     hasWarnings: notes.length > 0 || planned.some(isWarning),

@@ -2,9 +2,10 @@ import { omitUndefined } from '../../base/members.ts'
 import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { readHorizonText } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
+import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { AFTER_SECONDS } from '../../ops/verify/context.ts'
-import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../../ops/verify/verify.ts'
+import { AFTER_SECONDS, type Loss } from '../../ops/verify/context.ts'
+import { checkVerify, type VerifyOptions, type VerifyResult, verify, verifyAndTell } from '../../ops/verify/verify.ts'
 
 /** A `verify` run started from the console. Times are in epoch milliseconds. */
 export type VerifyRun = {
@@ -15,6 +16,8 @@ export type VerifyRun = {
   /** When the run ended. Once this is set, so is either `result` or `error`. */
   readonly ended?: number
   readonly result?: VerifyResult
+  /** The names of the events in `result`, by id. With these, a link finds its event without a scan. */
+  readonly names?: Readonly<Record<string, PartialEventNames>> | undefined
   /** A sentence that says how far back the check sees. */
   readonly horizon?: string | undefined
   readonly error?: string
@@ -72,13 +75,22 @@ export function createVerifyRuns(
     }
     const signal = AbortSignal.any([closed, own.stop.signal])
     const onProgress = (seen: number): void => note({ seen })
+    const names = new Map<string, PartialEventNames>()
+    const onListed = (loss: Loss): void => {
+      const { source, group, sequence } = loss.names ?? {}
+      names.set(loss.found.id, omitUndefined({ source, key: loss.key, group, sequence }))
+    }
 
     try {
       // Like the command without --after-seconds, the default check compares recent events with their queues.
       const age = act === undefined && afterSeconds === AFTER_SECONDS.default ? {} : { afterSeconds }
-      const result = await verify(system, { ...age, signal, onProgress, onEstimate: () => true, ...act })
+      const result = await verifyAndTell(
+        system,
+        { ...age, signal, onProgress, onEstimate: () => true, ...act },
+        onListed,
+      )
       const horizon = signal.aborted ? undefined : await readHorizonText(system)
-      note({ result, horizon, ended: system.clock.now() })
+      note({ result, names: Object.fromEntries(names), horizon, ended: system.clock.now() })
 
       const superseded = signal.aborted ? [] : known.filter((loss) => supersedes(own.run, loss))
       losses = [...losses.filter((loss) => !superseded.includes(loss)), ...(result.unaccounted > 0 ? [own.run] : [])]

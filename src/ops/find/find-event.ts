@@ -35,7 +35,7 @@ export type EventRef =
   | { readonly source: string; readonly key: string; readonly exact?: boolean }
   | { readonly source: string; readonly group: string; readonly sequence: number }
 
-type NamedRef = Exclude<EventRef, { readonly id: string }>
+export type NamedRef = Exclude<EventRef, { readonly id: string }>
 
 /** The stored data that a search has found for one event. */
 export type FoundEvent = StoredEvent & {
@@ -121,6 +121,19 @@ export async function findRow(system: CheckedSystem, ref: EventRef, how: SearchO
     ...AMBIGUOUS,
   )
   return rows.find((row) => row !== undefined)
+}
+
+/**
+ * Returns an unambiguous reference to the event with this id, if `ref` names its outbox row. Another event may have taken
+ * the key or the sequence number since.
+ */
+export async function confirmName(system: CheckedSystem, ref: NamedRef, id: string): Promise<NamedRef | undefined> {
+  if (isTooLong(ref.source, 'key' in ref ? ref.key : ref.group)) return undefined
+  for (const names of readingsOf(ref)) {
+    const row = await readRow(system, rowKey(names))
+    if (row !== undefined && isRowOf(row, id, undefined)) return 'key' in names ? { ...names, exact: true } : names
+  }
+  return undefined
 }
 
 const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --sequence'] as const

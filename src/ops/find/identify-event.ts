@@ -92,12 +92,14 @@ export async function identifyEvent(
     return isRejected ? { status: 'ambiguous', text } : { status: 'resolved', id }
   }
 
-  if (query.prefix === text)
-    throw new OutboxError(
-      'INVALID_SETTING',
-      `No unfinished event has an id that starts with ${text}. For a finished event, use its whole id, or its source and key.`,
-    )
+  if (query.prefix === text) throw new OutboxError('INVALID_SETTING', unknownPrefixText(text, options))
   return { status: 'resolved', id: uuid ?? text }
+}
+
+/** An event that no handler has started has no ledger row, so only a scan finds it by its id. */
+function unknownPrefixText(prefix: string, { scanLedgers }: SearchOptions): string {
+  const scan = scanLedgers ? '' : `, or run \`show ${prefix} --scan\``
+  return `No event was found whose id starts with ${prefix}. For a finished event, use its whole id, or its source and key. If no handler has started it, use its source and key${scan}.`
 }
 
 export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {

@@ -26,6 +26,7 @@ import { addUncertaintyTo } from '../wiring/uncertainty.ts'
 import { lacksRoute, matchingRoutes, noRouteText } from '../wiring/unrouted.ts'
 import { type EventNote, eventNotes, type FindFunction, noteText } from './event-notes.ts'
 import { NO_LEDGER } from './list-retries.ts'
+import { describeLoss } from './loss-notes.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
 
@@ -99,12 +100,12 @@ export type EventView = WithSkippedChecks &
     readonly totals?: EffectTotals
     /**
      * Remarks for people: which handlers of this type the event was not sent to, which handlers with `emits` wrote no
-     * follow-up event, and when a process crashed. Absent if there are none.
+     * follow-up event, when a process crashed, and what to do about a lost event. Absent if there are none.
      */
     readonly notes?: readonly string[]
     readonly forgotten?: true
     /**
-     * Set if the daily verifier reported the event as lost, and no other record of it remains. `sentAt` is when the
+     * Set if the daily verifier reported the event as lost, and no other record of it was found. `sentAt` is when the
      * relay sent it, in epoch milliseconds.
      */
     readonly lost?: { readonly sentAt?: number }
@@ -168,7 +169,8 @@ export async function readInternalEventView(
 
   const { id, names, row, ledgerEntries, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
-  if (row === undefined && ledgerEntries.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
+  if (row === undefined && ledgerEntries.length === 0 && copies.length === 0 && !forgotten)
+    return showLost(checked, event)
 
   const recipients = await readRecipients(checked)
   const findProgress = progressAmong(checked, recipients, addUncertaintyTo(unchecked))
@@ -254,7 +256,7 @@ export function notSentText({ notSent, row }: Pick<EventView, 'notSent' | 'row'>
   return notSent && noRouteText(row ?? {})
 }
 
-async function showLost(system: CheckedSystem, id: string): Promise<InternalEventView | undefined> {
+async function showLost(system: CheckedSystem, { id, needsScan }: FoundEvent): Promise<InternalEventView | undefined> {
   const losses = (await ifAllowed(findStoredLosses(system, id), '', new Set())) ?? []
   const [first] = losses
   if (first === undefined) return undefined
@@ -264,7 +266,8 @@ async function showLost(system: CheckedSystem, id: string): Promise<InternalEven
     handlers.map((name) => ({ name, ledgerTable, state: 'not started' as const })),
   )
   const event = source === undefined ? undefined : { source, type }
-  return { id, ...omitUndefined({ event }), owedBy, handlers: [], deadLetters: [], lost: omitUndefined({ sentAt }) }
+  const facts = { id, ...omitUndefined({ event }), owedBy, handlers: [], deadLetters: [] }
+  return { ...facts, lost: omitUndefined({ sentAt }), ...describeLoss(losses, needsScan, system.clock.now()) }
 }
 
 /**

@@ -71,6 +71,7 @@ export async function readFailures(
     readonly isDelayExpected: IsDelayExpected
     readonly waitingOf: GetWaitingEvents
     readonly denied: readonly UnfinishedRun[]
+    readonly lastLetterAt: number
   }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
@@ -103,6 +104,7 @@ export async function readFailures(
   return {
     denied: withDeniedCommit(system, [...lists.flat(), ...inBacklogs]),
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
+    lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
     holds: heldGroups(letters),
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),

@@ -31,7 +31,11 @@ export type OutboxStatus = StatusFacts & Verdict & WithSkippedChecks
  * The result of `status` before it is formatted for output. Its problems (`concerns`) and notes are still structured
  * objects.
  */
-export type InternalStatus = Omit<OutboxStatus, keyof Verdict> & InternalVerdict
+export type InternalStatus = Omit<OutboxStatus, keyof Verdict> &
+  InternalVerdict & {
+    /** When the newest dead letter of the ledgers has failed, in epoch milliseconds. 0 if there is none. */
+    readonly lastLetterAt?: number
+  }
 
 /** Maximum number of query pages to count per GSI shard: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
@@ -69,7 +73,7 @@ export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & R
  * flags that select this deployment.
  */
 export function toPublicStatus(
-  status: InternalStatus,
+  { lastLetterAt: _, ...status }: InternalStatus,
   systemFlags = '',
 ): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
   return {
@@ -93,7 +97,7 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
     waiting,
     { workers, waitingGroups },
     { overdueMs: _, ...dead },
-    { isDelayExpected, waitingOf, denied, ...failures },
+    { isDelayExpected, waitingOf, denied, lastLetterAt, ...failures },
     pauses,
     verified,
     wiring,
@@ -134,6 +138,7 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
 
   return {
     ...facts,
+    lastLetterAt,
     concerns: [...verdict.concerns, ...waitingGroupConcerns(waitingGroups, verdict.concerns, facts.at), ...stuck],
     notes: [...deniedCommitNotices(denied, pauses), ...verdict.notes, ...shared, ...wiringNotes],
     ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }),

@@ -78,6 +78,8 @@ export type StoredLoss = {
   readonly type?: string
   /** When the relay sent the event, in epoch milliseconds. */
   readonly sentAt?: number
+  /** When its outbox row expires, rounded down to the hour, in epoch milliseconds. */
+  readonly expires?: number
 }
 
 /** Finds the verifier's records of a lost event: one for each consumer that lost it. */

@@ -3,7 +3,7 @@ import type { RowImage } from '../../table/read-row.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { Loss, VerifyContext } from './context.ts'
 import type { EarlierLosses } from './earlier-losses.ts'
-import { addNote, addUnchecked, MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { addNote, addUnchecked, MAX_EVENTS } from './findings.ts'
 import type { OrderWatch } from './overtaken-groups.ts'
 import { continuePass, type PassCallbacks, type VerifyPass } from './pass.ts'
 import { eventOf, hasExpired, totalOf } from './recorded-losses.ts'
@@ -22,6 +22,8 @@ export type VerifyCall = {
   /** The losses that the verifier has recorded. Undefined if there is no verifier, or its state cannot be read. */
   readonly earlier: EarlierLosses | undefined
   readonly options: ProgressOptions
+  /** Is told about each loss of the scan that the result lists. */
+  readonly onListed?: ((loss: Loss) => void) | undefined
 }
 
 type Observers = {
@@ -46,7 +48,7 @@ export async function findLosses(call: VerifyCall, observers: Observers): Promis
   const { order } = observers
   const onLosses = (losses: readonly Loss[]): unknown => {
     earlier?.note(losses)
-    addKeys(pass.tally.events, losses)
+    addKeys(call, losses)
     if (order !== undefined) noteResent(check, order, losses)
     return observers.onLosses?.(losses)
   }
@@ -66,10 +68,15 @@ export async function findLosses(call: VerifyCall, observers: Observers): Promis
 }
 
 /** Adds their keys to the listed events. The verifier shares the scan, but not this step, so it stores no key. */
-function addKeys(events: UnaccountedEvent[], losses: readonly Loss[]): void {
-  for (const { found, key } of losses) {
+function addKeys({ pass, onListed }: VerifyCall, losses: readonly Loss[]): void {
+  const { events } = pass.tally
+  for (const loss of losses) {
+    const { found, key } = loss
     const at = events.indexOf(found)
-    if (at >= 0 && key !== undefined && key !== found.id) events[at] = { ...found, key }
+    if (at < 0) continue
+
+    onListed?.(loss)
+    if (key !== undefined && key !== found.id) events[at] = { ...found, key }
   }
 }
 

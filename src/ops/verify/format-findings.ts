@@ -92,9 +92,6 @@ export function renameNote({ name, other }: Rename): string {
   return `${other} took some events in place of ${name}. If these are two names of one handler, do not replay or repair those events, because they would run twice. See "After a rename" in docs/operate/lost-events.md.`
 }
 
-export const LOST_TEXT =
-  'The verifier has found that this event was lost, and its outbox row has expired since. Its key, group and data are gone: look for it in your own data, by its type and the time at which it was sent.'
-
 /** Describes an event whose outbox row has expired, for example `order.placed of shop, sent 2026-11-30 20:15:00Z`. */
 export function expiredText({ source, type, sentAt }: NonNullable<UnaccountedEvent['expired']>): string {
   const what = `${type ?? 'an event'}${source === undefined ? '' : ` of ${source}`}`

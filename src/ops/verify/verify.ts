@@ -94,6 +94,15 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  * if (!ok) process.exitCode = 1
  */
 export async function verify(outbox: OutboxSystem, given: VerifyOptions): Promise<VerifyResult> {
+  return verifyAndTell(outbox, given)
+}
+
+/** Like {@link verify}. `onListed` also learns the source and group of a listed event, which the result omits. */
+export async function verifyAndTell(
+  outbox: OutboxSystem,
+  given: VerifyOptions,
+  onListed?: VerifyCall['onListed'],
+): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
   const options = withInherited(given, OPTIONS)
   checkVerify(system, options)
@@ -109,7 +118,7 @@ export async function verify(outbox: OutboxSystem, given: VerifyOptions): Promis
   const earlier = await openEarlierLosses(context)
   const check = { ...context, ...omitUndefined({ wasLost: earlier?.wasLost }) }
 
-  return runMode({ check, pass, earlier, options }, options)
+  return runMode({ check, pass, earlier, options, onListed }, options)
 }
 
 /** The options choose one of four modes: accept, only report, plan a repair, or repair. */

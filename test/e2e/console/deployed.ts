@@ -2,28 +2,38 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Page, Route } from 'playwright-core'
 import { serveConsole } from '../../../src/console/serve.ts'
-import { on } from '../../../src/consumer/index.ts'
+import { type Handler, on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { through } from '../../support/faults/through.ts'
 import { startSystem } from '../../support/setups/system.ts'
 import { ROOT } from './kit.ts'
 
+type ShopOptions = {
+  readonly handlers?: readonly Handler[]
+  readonly title?: string
+  readonly port?: number
+  /** `DescribeTable` reports 40 MB. */
+  readonly isLarge?: boolean
+}
+
 /**
  * Serves the read-only console of a shop. Each scan of a check first waits for `faults.beforeScan`. The page can refresh
  * its status at any time, so the status's scan of the GSI does not.
  */
-export async function serveShop(pay: () => void = () => {}) {
+export async function serveShop(pay: () => void = () => {}, options: ShopOptions = {}) {
+  const { handlers = [on('order.placed', 'pay', pay)], title = 'Shop/Outbox', port = 0, isLarge } = options
   const { client } = createFakeDynamo()
-  const world = await startSystem(client, { shop: { handlers: [on('order.placed', 'pay', pay)] } })
+  const world = await startSystem(client, { shop: { handlers } })
   const faults = { beforeScan: (): unknown => undefined }
   const dynamo = through(client, async ({ name, input }, send) => {
+    if (name === 'DescribeTable' && isLarge) return { Table: { TableSizeBytes: 40e6, ItemCount: 40_000 } }
     if (name === 'Scan' && 'Segment' in input) await faults.beforeScan()
     return send()
   })
 
-  const about = { mode: 'console', title: 'Shop/Outbox', options: '' } as const
+  const about = { mode: 'console', title, options: '' } as const
   const page = pathToFileURL(join(ROOT, 'dist/console/'))
-  const running = await serveConsole({ system: { ...world.system, dynamo }, about, page, explain: String }, 0)
+  const running = await serveConsole({ system: { ...world.system, dynamo }, about, page, explain: String }, port)
   const stop = async (): Promise<void> => {
     await running.stop()
     await world.stop()

@@ -38,6 +38,27 @@ export async function searchAgain(page: Page): Promise<void> {
   say('a search shows neither the results nor the error of an older one')
 }
 
+/** The user searches, opens a result, and goes back. */
+export async function returnToSearch(page: Page): Promise<void> {
+  await using shop = await serveShop()
+  const key = 'order #1 & more'
+  await shop.world.write({ key })
+  await page.goto(shop.url())
+  await page.getByRole('searchbox').fill(key)
+  await press(page, 'Search')
+  await page.getByRole('row', { name: key }).getByRole('link').click()
+  await shows(page, 'Show the data')
+
+  await page.goBack()
+  await page.getByRole('cell', { name: key }).waitFor()
+  assert.equal(await page.getByRole('searchbox').inputValue(), key)
+
+  await open(page, 'Retries')
+  await open(page, 'Overview')
+  assert.equal(await page.getByRole('searchbox').inputValue(), '')
+  say('the back button returns to a search')
+}
+
 /** The data of an event loads slowly, fails, and is read again. */
 export async function showData(page: Page): Promise<void> {
   await using shop = await serveShop()

@@ -8,15 +8,19 @@ import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
-import { pollSlowly, searchAgain, showData, turnPages } from './late-responses.ts'
+import { followEveryLink } from './large-table.ts'
+import { pollSlowly, returnToSearch, searchAgain, showData, turnPages } from './late-responses.ts'
 import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
 import { findOneCustomer } from './one-customer.ts'
+import { repairPurge } from './purged-queue.ts'
 import { foldRepeats } from './repeats.ts'
+import { failAgain } from './second-failure.ts'
 import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
 import { followOneOrder } from './three-services.ts'
+import { reusePort } from './two-systems.ts'
 
 /**
  * `npm run test:console [-- --pictures] [scene]`: the page of `dev` and `console` in a real browser. Looks for accessibility
@@ -40,6 +44,11 @@ const SCENES = [
   pollSlowly,
   turnPages,
   closeTwoMonths,
+  followEveryLink,
+  returnToSearch,
+  reusePort,
+  repairPurge,
+  failAgain,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

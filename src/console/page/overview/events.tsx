@@ -1,10 +1,12 @@
 import { useSignal } from '@preact/signals'
 import { Fragment } from 'preact'
+import { useLocation } from 'preact-iso/router'
 import { useApi } from '../api-client.ts'
 import { Kinds } from '../kinds.tsx'
 import {
   ErrorAlert,
   EventLink,
+  eventAddress,
   groupAddress,
   Loading,
   nameOf,
@@ -23,12 +25,15 @@ const MANY = 12
 
 export function Events() {
   const { isDev } = useAbout()
-  const find = useSignal<string | undefined>(isDev ? '' : undefined)
+  // The text is in the URL, so that the back button returns to the search.
+  const { query, route } = useLocation()
+  const find = query['find'] ?? (isDev ? '' : undefined)
   // Each search remounts its results, so that they are read again even if the text is the same.
   const searches = useSignal(0)
   const search = (event: SubmitEvent): void => {
     event.preventDefault()
-    find.value = String(new FormData(event.currentTarget as HTMLFormElement).get('find')).trim()
+    const text = String(new FormData(event.currentTarget as HTMLFormElement).get('find')).trim()
+    route(`/?${new URLSearchParams({ find: text })}`, true)
     searches.value += 1
   }
 
@@ -38,14 +43,20 @@ export function Events() {
         <h2>Events</h2>
         <search>
           <form onSubmit={search}>
-            <input name="find" type="search" aria-label="Id, type, key or group" placeholder="Id, type, key or group" />
+            <input
+              name="find"
+              type="search"
+              defaultValue={find}
+              aria-label="Id, type, key or group"
+              placeholder="Id, type, key or group"
+            />
             <button type="submit">Search</button>
           </form>
         </search>
       </div>
       <Fragment key={searches.value}>
-        {find.value && <Groups find={find.value} />}
-        {find.value !== undefined && <Found find={find.value} />}
+        {find && <Groups find={find} />}
+        {find !== undefined && <Found find={find} />}
       </Fragment>
       {!isDev && (
         <p class="note">
@@ -103,6 +114,11 @@ function Found({ find }: { readonly find: string }) {
           [isDev ? 'Created' : 'Since']: ({ created }) => <Time at={created} />,
         }}
       />
+      {!isDev && /^\S+$/.test(find) && events?.length === 0 && (
+        <p>
+          If this is the id of an event that no handler has started, <a href={eventAddress(find)}>look it up by id</a>.
+        </p>
+      )}
       {isCut && <p class="note">There are more events than were searched. Enter a source and a whole key.</p>}
       <SkippedCheckNotes parts={unchecked} />
     </>

@@ -23,7 +23,7 @@ import { ResolveButtons } from '../resolve-buttons.tsx'
 import { StatusContext } from '../status.ts'
 
 /**
- * The screen that lists dead letters. It does not poll, but reloads when the number of dead letters changes or the user
+ * The screen that lists dead letters. It does not poll, but reloads when the status shows a change in them, or the user
  * clicks Refresh. Loading the list receives messages from the DLQ, which briefly makes them invisible. So polling could
  * hide them from the CloudWatch alarm on visible messages.
  */
@@ -36,7 +36,8 @@ export function DeadLettersScreen() {
 
 function DeadLetters() {
   const { status } = useContext(StatusContext)
-  const numbers = [status?.dead.count, status?.handlers.map(({ dead, parked }) => [dead, parked])].join()
+  const counts = status?.handlers.map(({ dead, parked }) => [dead, parked])
+  const numbers = [status?.dead.count, counts, status?.lastLetterAt].join()
   const { after } = useLocation().query
   const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}

@@ -3,7 +3,6 @@ import { useLocation, useRoute } from 'preact-iso/router'
 import { commandLine } from '../../../ops/command-line.ts'
 import { pluralize } from '../../../ops/format.ts'
 import { stateNameInOutbox } from '../../../ops/state-names.ts'
-import { LOST_TEXT } from '../../../ops/verify/format-findings.ts'
 import type { EventDetails } from '../../views/api.ts'
 import { byAttention, NOT_READ } from '../../views/fold.ts'
 import { postAction, useApi } from '../api-client.ts'
@@ -78,15 +77,16 @@ function EventOf() {
         <div class="columns">
           <section>
             <h2>Timeline</h2>
-            {event.waitsBehind?.map(({ id, handler }) => (
+            {event.waitsBehind?.map(({ id, handler, type: _, ...names }) => (
               <p key={`${id} ${handler}`}>
-                In {handler}, it waits behind <EventLink id={id} />.
+                In {handler}, it waits behind {EventLink({ id, ...names })}.
               </p>
             ))}
-            {event.lost && <p class="failure">{LOST_TEXT}</p>}
             {event.notAcceptedBy && <p class="failure">Not accepted by {event.notAcceptedBy.join(', ')}.</p>}
             {event.notes.map((note) => (
-              <p key={note}>{note}</p>
+              <p key={note} class={event.lost && 'failure'}>
+                {note}
+              </p>
             ))}
             {event.logCommands.map((shell) => (
               <p key={shell}>
@@ -106,7 +106,7 @@ function EventOf() {
           <section>
             <h2>Event</h2>
             <Facts event={event} />
-            {isShown.value && isCurrent && <Lines lines={pretty(event.body).split('\n')} />}
+            {isShown.value && isCurrent && <Lines lines={dataText(event, isDev).split('\n')} />}
             {isShown.value && !isCurrent && (
               <p class="note">
                 {error.value === undefined ? 'Loading …' : 'The data could not be read. Click Refresh.'}
@@ -150,7 +150,7 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
 }
 
 /** Shows counts of the related events that the timeline omits. */
-function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
+function Others({ event: { id, event, summary } }: { readonly event: EventDetails }) {
   if (summary === undefined || summary.kinds.length === 0) return null
 
   const { kinds, unread, isCut, mayHideFailures } = summary
@@ -171,21 +171,21 @@ function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
       <Kinds kinds={kinds} />
       <Notes notes={notes.length === 0 ? [] : [notes.join(' ')]} />
       <p>
-        <a href={eventAddress(id, { page: '1' })}>List the chain, 50 events on a page</a>
+        <a href={eventAddress(id, event, { page: '1' })}>List the chain, 50 events on a page</a>
       </p>
     </>
   )
 }
 
-function Pages({ event: { id, chain } }: { readonly event: EventDetails }) {
+function Pages({ event: { id, event, chain } }: { readonly event: EventDetails }) {
   if (chain === undefined || (chain.page === 1 && !chain.more)) return null
 
-  const address = (page: number): string => eventAddress(id, { page: String(page) })
+  const address = (page: number): string => eventAddress(id, event, { page: String(page) })
   return (
     <nav class="line" aria-label="Pages of the chain">
       {chain.page > 1 && <a href={address(chain.page - 1)}>Previous page</a>}
       <span>Page {chain.page}</span>
-      <a href={eventAddress(id)}>Count the whole chain</a>
+      <a href={eventAddress(id, event)}>Count the whole chain</a>
       {chain.more && <a href={address(chain.page + 1)}>Next page</a>}
     </nav>
   )
@@ -219,12 +219,17 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
   )
 }
 
+function dataText({ body, row, forgotten }: EventDetails, isDev: boolean): string {
+  if (body !== undefined) return pretty(body)
+  const mayNeedScan = !isDev && row === undefined && !forgotten
+  return mayNeedScan ? 'No outbox row was found. The command below scans for it.' : 'The data is not stored any more.'
+}
+
 /**
  * Pretty-prints the event's `data`. Returns the raw body instead if it has no `data`, or if it contains a number so
  * long that `JSON.parse` could round it.
  */
-function pretty(body: string | undefined): string {
-  if (body === undefined) return 'The data is not stored any more.'
+function pretty(body: string): string {
   try {
     return /[:,[]\s*-?[\d.]{16,}/.test(body) ? body : (JSON.stringify(JSON.parse(body).data, undefined, 2) ?? body)
   } catch {

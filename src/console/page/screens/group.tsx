@@ -55,7 +55,7 @@ function GroupOf() {
           }
           columns={{
             Sequence: ({ sequence }) => sequence,
-            Type: ({ id, type }) => <EventLink id={id} type={type} />,
+            Type: (event) => EventLink({ ...event, source, group }),
             Key: ({ key }) => key,
             Created: ({ created }) => <Time at={created} />,
             Outbox: ({ state, due, failure }) => (

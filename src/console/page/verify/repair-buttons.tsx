@@ -19,8 +19,7 @@ type Plan = { readonly action: Action; readonly found: VerifyResult }
 
 type RepairButtonsProps = {
   /**
-   * The `--after-seconds` value (minimum event age) of the `verify` run that found these events. A repair uses the same
-   * value, so that it covers the same events. Default: six hours.
+   * The `--after-seconds` value (minimum event age) with which a repair covers these events. Default: six hours.
    */
   readonly afterSeconds?: number
   readonly again?: () => Promise<void>

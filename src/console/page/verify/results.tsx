@@ -25,6 +25,9 @@ export function RunResult({ run, again, children }: RunResultProps) {
   const { result, error, ended, afterSeconds } = run
   const { mood, text: verdict } =
     result === undefined ? { mood: 'bad', text: 'The check has failed' } : judgeFindings(result)
+  const isOnlyExcused = result?.unaccounted === 0
+  // That repair is for a purged queue, and a purge also takes the events that were too recent for this check.
+  const repairAge = isOnlyExcused && result.young ? 0 : afterSeconds
 
   return (
     <section class={`verdict ${mood}`}>
@@ -58,9 +61,9 @@ export function RunResult({ run, again, children }: RunResultProps) {
           <b>{deliveriesText(result.noted.count)} accepted.</b> An event that is still in its queue runs as usual.
         </p>
       )}
-      {result && <Losses {...result} />}
+      {result && <Losses {...result} names={run.names} />}
       {result && result.unaccounted + countExpectedWaits(result) > 0 && (
-        <RepairButtons afterSeconds={afterSeconds} again={again} isOnlyExcused={result.unaccounted === 0} />
+        <RepairButtons afterSeconds={repairAge} again={again} isOnlyExcused={isOnlyExcused} />
       )}
     </section>
   )
@@ -128,14 +131,16 @@ function moodOf({ at, lookedUp, unaccounted, unchecked, isLate }: Verified): 'go
   return isWhole ? 'good' : 'warning'
 }
 
-function Losses({ unaccounted, events }: Pick<Verified, 'unaccounted' | 'events'>) {
+type LossesProps = Pick<Verified, 'unaccounted' | 'events'> & Pick<VerifyRun, 'names'>
+
+function Losses({ unaccounted, events, names }: LossesProps) {
   if (unaccounted === 0) return null
   return (
     <>
       <p>
         That is no proof of a loss: a long backlog looks the same. <a href="/">The overview</a> shows the queues.
       </p>
-      <LossTable events={events} />
+      <LossTable events={events} names={names} />
       {unaccounted > events.length && (
         <p class="note">{(unaccounted - events.length).toLocaleString('en')} more are counted, but not listed.</p>
       )}
@@ -143,14 +148,14 @@ function Losses({ unaccounted, events }: Pick<Verified, 'unaccounted' | 'events'
   )
 }
 
-function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] }) {
+function LossTable({ events, names }: Omit<LossesProps, 'unaccounted'>) {
   return (
     <Table
       rows={events}
       keyOf={({ id, consumer }) => `${consumer} ${id}`}
       empty="Their ids are not stored."
       columns={{
-        Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
+        Event: ({ id }) => <a href={eventAddress(id, names?.[id])}>{id}</a>,
         ...(events.some(({ key }) => key) && { Key: ({ key }: UnaccountedEvent) => key }),
         Consumer: ({ consumer }) => consumer,
         'Not finished by': ({ handlers }) =>
