@@ -12,6 +12,7 @@ import {
   Stage,
 } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
@@ -23,6 +24,7 @@ import {
   type TransactionalOutboxProps,
 } from '../../../cdk/index.ts'
 import { createApp, resourceOf, resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
+import { readSection } from '../../support/project/pages.ts'
 import { environmentOf } from './kit.ts'
 
 const warningsOf = (stack: Stack, id: string): readonly string[] =>
@@ -103,12 +105,18 @@ describe('an outbox that is moved into a parent construct', () => {
 
 describe("the outbox's CloudFormation exports", () => {
   const env = { account: '111111111111', region: 'eu-central-1' }
-  function deploy({ references = 'strong', consumer = false, stacks = 2, nested = false }) {
+  function restoredIn(scope: Stack, { encryptionKey }: { encryptionKey: Key }) {
+    const tableArn = `arn:aws:dynamodb:${env.region}:${env.account}:table/restored`
+    const attributes = { tableArn, tableStreamArn: `${tableArn}/stream/1`, encryptionKey }
+    return { table: TableV2.fromTableAttributes(scope, 'Restored', attributes), globalTable: false }
+  }
+
+  function deploy({ references = 'strong', consumer = false, stacks = 2, nested = false, restored = false }) {
     const app = createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': references } })
     const shop = new Stack(app, 'Shop', { env })
     const scope = nested ? new NestedStack(shop, 'Events') : shop
     const props = { alarms: { topic: new Topic(scope, 'Alarms') }, encryptionKey: new Key(scope, 'Key') }
-    const outbox = new TransactionalOutbox(scope, 'Outbox', props)
+    const outbox = new TransactionalOutbox(scope, 'Outbox', { ...props, ...(restored && restoredIn(scope, props)) })
     outbox.addConsumer('Orders', { handler: someFunction(scope) })
     const billing = stacks > 1 ? new Stack(app, 'Billing', { env }) : shop
     if (consumer) outbox.addConsumer('Billing', { handler: someFunction(billing), emitsEvents: true })
@@ -127,6 +135,17 @@ describe("the outbox's CloudFormation exports", () => {
     const { imported } = deploy({ consumer: true, nested })
     expect(imported).toHaveLength(4)
     expect(deploy({ nested }).exported).toEqual(imported)
+  })
+
+  it('lose the old table in a restore, so the stacks that import it must be deployed first', async () => {
+    expect(await readSection('docs/operate/restore.md#restore-the-outbox-table')).toContain(
+      'deploy those first with `cdk deploy --exclusively`',
+    )
+    const before = deploy({ consumer: true })
+    const after = deploy({ consumer: true, restored: true })
+    expect(after.exported).not.toEqual(expect.arrayContaining(before.imported))
+    expect(before.exported).toEqual(expect.arrayContaining(after.imported))
+    expect(after.exported).toEqual(expect.arrayContaining(after.imported))
   })
 
   function outputsBesideAnotherStack(create: (shop: Stack) => TransactionalOutbox): readonly string[] {
