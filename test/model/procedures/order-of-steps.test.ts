@@ -105,7 +105,7 @@ describe('a paused handler has two wrong events', () => {
     shop.traffic.isOn = false
     for (const name of ['duplicates', 'timers', 'wrong-data']) {
       const page = await shop.read(`operate/repair-${name}.md`)
-      page.says('Do each pause and discard for **all** wrong events before you resume')
+      page.says('finish the pauses and discards for **all** batches before you resume a handler')
     }
     await shop.type('pause shop/confirm --reason "bad release" --yes')
     await shop.pass(MINUTE)
