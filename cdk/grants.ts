@@ -3,7 +3,7 @@ import { Grant, type IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import type { Construct } from 'constructs'
+import { type Construct, Dependable } from 'constructs'
 import type { TableDefinition } from '../src/table/definition.ts'
 
 /**
@@ -165,7 +165,29 @@ export function acknowledgeRule(scope: Construct, rule: string, reason: string):
 }
 
 function withKey(grant: Grant, grantee: IGrantable, { key, actions }: KeyUse): Grant {
-  return key === undefined ? grant : grant.combine(key.grant(grantee, ...actions))
+  return key === undefined ? grant : grant.combine(asDependable(key.grant(grantee, ...actions), grantee))
+}
+
+/**
+ * If a grant changes a key's policy, the CDK cannot resolve a dependency on it, and synthesis throws. Such a grant is
+ * replaced by one with the same statements and no dependencies. The key's policy is still deployed before the table or
+ * queue that refers to the key.
+ */
+function asDependable(keyGrant: Grant, grantee: IGrantable): Grant {
+  if (canDependOn(keyGrant)) return keyGrant
+
+  const copy = Grant.drop(grantee, 'use the key')
+  copy.principalStatements.push(...keyGrant.principalStatements)
+  copy.resourceStatements.push(...keyGrant.resourceStatements)
+  return copy
+}
+
+function canDependOn(grant: Grant): boolean {
+  try {
+    return Array.isArray(Dependable.of(grant).dependencyRoots)
+  } catch {
+    return false
+  }
 }
 
 /** A customer-managed KMS key, if there is one, and the KMS actions to grant on it. */

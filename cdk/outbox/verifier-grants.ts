@@ -108,7 +108,10 @@ function createDraft(consumer: OutboxConsumer, verifier: LambdaFunction): Policy
   const suffix = suffixOf(verifier)
   // The CDK's default policy name is unique only within one stack, but several stacks attach policies to this role.
   const policyName = Names.uniqueResourceName(consumer, { maxLength: 100 }) + suffix
-  return new Policy(consumer, `Verifier${suffix}`, { policyName })
+  const draft = new Policy(consumer, `Verifier${suffix}`, { policyName })
+  // A grant can also change a key's policy, which cannot name a draft. Let it name the verifier's role.
+  Object.defineProperty(draft.grantPrincipal, 'policyFragment', { value: verifier.grantPrincipal.policyFragment })
+  return draft
 }
 
 function fitsInline(draft: Policy, role: IRole): boolean {
