@@ -34,13 +34,8 @@ export async function receiveFromDlq({ client, deadLetterQueueUrl }: DeadLetterQ
       // Use long polling, which queries all SQS servers. A short poll can return nothing although the queue has
       // messages.
       WaitTimeSeconds: 1,
-      MessageSystemAttributeNames: [
-        'MessageGroupId',
-        'MessageDeduplicationId',
-        'SentTimestamp',
-        'ApproximateFirstReceiveTimestamp',
-        'DeadLetterQueueSourceArn',
-      ],
+      // SQS returns `DeadLetterQueueSourceArn` for `All`. Whether it does so when asked by name is unknown.
+      MessageSystemAttributeNames: ['All'],
       MessageAttributeNames: ['All'],
     }),
   )

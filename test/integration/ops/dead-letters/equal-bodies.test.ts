@@ -122,6 +122,26 @@ describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
   })
 })
 
+it('redrives and keeps all messages that SQS moves back, if SQS returns `DeadLetterQueueSourceArn` only for `All`', async () => {
+  const shop = open()
+  send(shop, 25, () => 'ping')
+  letSqsMove(shop)
+  shop.skip(MINUTE)
+  let receives = 0
+  shop.operator.always(asks('ReceiveMessage'), async (send, { input }) => {
+    const names: string[] = Object(input).MessageSystemAttributeNames ?? []
+    Object.assign(input, { MessageSystemAttributeNames: names.filter((name) => name !== 'DeadLetterQueueSourceArn') })
+    shop.skip(150)
+    if (receives++ < 30) letSqsMove(shop)
+    shop.skip(150)
+    return send()
+  })
+
+  expect(await redrive(shop.system, { ...ANN, ...ALL })).toMatchObject({ done: 25, left: 25 })
+  expect(sentBy(shop)).toBe(25)
+  expect(shop.deadLetters.depth().visible).toBe(25)
+})
+
 it('takes all equal messages that another program has put into the DLQ, although five were listed earlier', async () => {
   const shop = open()
   const put = (count: number) => {
