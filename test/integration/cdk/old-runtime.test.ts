@@ -41,4 +41,5 @@ it('synthesis warns once of each producer and consumer whose Node.js runtime is 
   expect(warnings.map(({ id }) => id).sort()).toEqual(
     ['Aliased', 'Consumer', 'Granted', 'Producer'].map((id) => `/Stack/${id}`),
   )
+  expect(warnings[0]?.entry.data).toContain('Set its `runtime` to Runtime.NODEJS_24_X')
 })
