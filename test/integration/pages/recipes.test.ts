@@ -15,7 +15,7 @@ import { forget, redrive } from '../../../src/ops/index.ts'
 import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
 import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
-import { HOUR, MINUTE } from '../../support/durations.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import {
   asks,
@@ -32,7 +32,7 @@ import { orderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/setups/relay-world.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { openPage, repeat, writePage } from './open-page.ts'
+import { openExample, openPage, repeat, writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'
 
 const PAGE = 'docs/guides/recipes.md'
@@ -180,6 +180,25 @@ describe('one service for an API and a handler', () => {
     expect((await read('invoices')).map(({ orderId }) => orderId).sort()).toEqual(['o-1', 'o-2'])
     expect((await aws.events()).filter(({ type }) => type === 'invoice.created')).toHaveLength(2)
   })
+})
+
+it('the recipe for an API repeats a reply, with the table that the page describes', async () => {
+  const { aws, read, text } = await openPage(PAGE, { answers: ['id'] })
+  expect(text).toMatch(/partition key `id` and the TTL attribute `ttl`.* `REPLIES_TABLE`/)
+  vi.stubEnv('REPLIES_TABLE', 'answers')
+  const { respondOnce } = await openExample('payments/respond-once.ts')
+  let orders = 0
+  const decide = async () => ({
+    events: [{ source: 'shop', type: 'order.placed', data: {} }],
+    reply: { statusCode: 202, headers: {}, body: `order-${++orders}` },
+  })
+
+  const [first, ...later] = await repeat(() => respondOnce({ userId: 'u', key: 'k', request: [] }, decide))
+  expect(later).toEqual([first, first])
+  expect(await aws.events()).toHaveLength(1)
+  const [stored] = await read('answers')
+  expect(text).toContain('A reply is kept for seven days')
+  expect(Math.round((stored?.['ttl'] * 1000 - Date.now()) / DAY)).toBe(7)
 })
 
 describe('the sharded counter recipe', () => {
