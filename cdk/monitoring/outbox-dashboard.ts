@@ -56,9 +56,9 @@ export class OutboxDashboard extends Construct {
 
   /**
    * Adds a consumer's graphs to the dashboard. You only need this for a consumer that you did not create with
-   * `outbox.addConsumer`. If the consumer is in another stack that writes to the outbox, a separate dashboard is
-   * created there, to avoid a circular dependency. Leave the call out if the consumer's stack only uses a topic, bus or
-   * KMS key of the outbox's stack, because the two stacks would then depend on each other.
+   * `outbox.addConsumer`. If the consumer is in another stack that writes to the outbox, call `addProducer` first. A
+   * separate dashboard is then created there, to avoid a circular dependency. Leave the call out if the consumer's stack
+   * only uses a topic, bus or KMS key of the outbox's stack, because the two stacks would then depend on each other.
    */
   addConsumer(consumer: ShownConsumer): void {
     if (this.shown.has(consumer)) return
