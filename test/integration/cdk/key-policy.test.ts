@@ -88,6 +88,26 @@ it("the policy of a ledger's key from a CfnKey names the verifier's role", () =>
   for (const stack of [shop, shipping]) expect(policyOfKey(stack)).toMatch(/Verifier\w*Role/)
 })
 
+it("a grant that changes both policies returns the key's statement in the role's policy", () => {
+  const stack = createStack()
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { encryptionKey: fromCfnKey(stack) })
+  const { principalStatements } = outbox.grantRead(importRole(stack))
+
+  expect(principalStatements.flatMap(({ actions }) => actions)).toContain('kms:Decrypt')
+})
+
+it("a resource waits for the role's policy if only the grant on an imported key depends on it", () => {
+  // In a stack without an account, the grant on the queue depends only on the queue's policy.
+  const stack = new Stack(createApp(), 'Shop', { env: { region: env.region } })
+  const role = Role.fromRoleArn(stack, 'Role', `arn:aws:iam::${env.account}:role/sender`)
+  const encryptionKey = Key.fromKeyArn(stack, 'Key', `arn:aws:kms:${env.region}:${env.account}:key/shop`)
+  const consumer = new OutboxConsumer(stack, 'Parcels', { handler: someFunction(stack), encryptionKey })
+  consumer.grantSend(role).applyBefore(new CfnWaitConditionHandle(stack, 'Later'))
+
+  const { DependsOn } = resourceOf(Template.fromStack(stack), 'AWS::CloudFormation::WaitConditionHandle', 'Later')
+  expect(DependsOn).toEqual(expect.arrayContaining(ROLE_POLICY))
+})
+
 type GrantTo = (role: IRole, outbox: TransactionalOutbox, consumer: OutboxConsumer) => Grant
 
 it.each<[string, GrantTo]>([
