@@ -99,7 +99,7 @@ export async function identifyEvent(
 /** An event that no handler has started has no ledger row, so only a scan finds it by its id. */
 function unknownPrefixText(prefix: string, { scanLedgers }: SearchOptions): string {
   const scan = scanLedgers ? '' : `, or run \`show ${prefix} --scan\``
-  return `No event was found whose id starts with ${prefix}. For a finished event, use its whole id, or its source and key. If no handler has started it, use its source and key${scan}.`
+  return `Found no event with an id that starts with ${prefix}. For a finished event, use its whole id, or its source and key. If no handler has started it, use its source and key${scan}.`
 }
 
 export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {

@@ -102,7 +102,7 @@ it('the message for an unknown prefix says what finds an event that no handler h
   expect(said).not.toContain('No unfinished event')
   expect(said).toContain(`If no handler has started it, use its source and key, or run \`show ${prefix} --scan\``)
   expect((await type('show', prefix, '--scan')).said).toContain('key order/17')
-  expect((await type('show', 'abcdef00', '--scan')).said).toMatch(/No event was found(?!.*--scan)/)
+  expect((await type('show', 'abcdef00', '--scan')).said).toMatch(/Found no event(?!.*--scan)/)
 })
 
 describe('a link with an id and a name', () => {
