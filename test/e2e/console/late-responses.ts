@@ -53,8 +53,11 @@ export async function returnToSearch(page: Page): Promise<void> {
   await page.getByRole('cell', { name: key }).waitFor()
   assert.equal(await page.getByRole('searchbox').inputValue(), key)
 
-  await open(page, 'Retries')
+  await page.getByRole('searchbox').fill('order')
+  await press(page, 'Search')
+  await page.getByRole('cell', { name: key }).waitFor()
   await open(page, 'Overview')
+  await page.getByRole('cell', { name: key }).waitFor({ state: 'detached' })
   assert.equal(await page.getByRole('searchbox').inputValue(), '')
   say('the back button returns to a search')
 }

@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals'
 import { Fragment } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import { useApi } from '../api-client.ts'
 import { Kinds } from '../kinds.tsx'
@@ -28,6 +29,10 @@ export function Events() {
   // The text is in the URL, so that the back button returns to the search.
   const { query, route } = useLocation()
   const find = query['find'] ?? (isDev ? '' : undefined)
+  // Once the user has typed, the box follows the URL only if the form is reset.
+  const form = useRef<HTMLFormElement>(null)
+  useLayoutEffect(() => form.current?.reset(), [find])
+
   // Each search remounts its results, so that they are read again even if the text is the same.
   const searches = useSignal(0)
   const search = (event: SubmitEvent): void => {
@@ -42,7 +47,7 @@ export function Events() {
       <div class="line">
         <h2>Events</h2>
         <search>
-          <form onSubmit={search}>
+          <form ref={form} onSubmit={search}>
             <input
               name="find"
               type="search"
