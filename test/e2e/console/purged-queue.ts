@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Page } from 'playwright-core'
-import { pause, verify } from '../../../src/ops/index.ts'
+import { pause, resume, verify } from '../../../src/ops/index.ts'
 import { HOUR } from '../../support/durations.ts'
 import { serveShop } from './deployed.ts'
 import { press, say, shows } from './kit.ts'
@@ -34,4 +34,11 @@ export async function repairPurge(page: Page): Promise<void> {
   await verify(world.system, { afterSeconds: Number(seconds), repair: { by: 'ann' }, onEstimate: () => true })
   assert.equal(world.queue.receive(10).length, 4)
   say('the repair of a purged queue sends the recent events too')
+
+  // A loss that the check has found is no sign of a purge, so its repair keeps the age of the check.
+  await resume(world.system, { name: 'shop/pay' })
+  world.queue.purge()
+  world.skip(7 * HOUR)
+  await purge('newest')
+  assert.equal(await check('Looked up 5 of 6'), 'npx dynamodb-outbox verify --repair --after-seconds 21600')
 }

@@ -1,12 +1,15 @@
 import { randomBytes } from 'node:crypto'
 import { CreateTableCommand, PutItemCommand, TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { TIME_RAN_OUT } from '../../../src/base/stored-texts.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { type HandlerContext, on, permanentError } from '../../../src/consumer/index.ts'
+import { findUncertainRun } from '../../../src/ops/dead-letters/uncertain-runs.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { HOUR } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
@@ -133,6 +136,26 @@ it('an unknown reason is stored, but reaches no message and no log, and is not t
   expect(logs).toContainEqual(expect.objectContaining({ message: 'cannot count' }))
   expect(JSON.stringify([messages, logs])).not.toContain('ann@example.com')
   expect(await redrive(system, { select: { all: true }, by: 'ann', dryRun: true })).not.toHaveProperty('warnings')
+})
+
+it('without stored errors, only the words outside that reason make a run uncertain', async () => {
+  const [letter = expect.fail()] = (await handle(() => Promise.reject(refusal()))).letters
+  const how = (more: string) => findUncertainRun({ ...letter, reason: letter.reason + more }, []).run?.how
+
+  expect(how('')).toBeUndefined()
+  expect(how(` (${TIME_RAN_OUT})`)).toBe('timed out')
+})
+
+it('the console keeps the error of an attempt that has failed before the refused one', async () => {
+  const errors = [new Error('down'), refusal()]
+  const count = on('order.placed', 'count', () => Promise.reject(errors.shift()), { maxAttempts: 2 })
+  const world = await startSystemWithCli(dynamo.client, { shop: { handlers: [count] } })
+  const id = await world.write({})
+  await world.run(HOUR)
+
+  const details = await readEventDetails(checkSystem('console', world.system), { id }, undefined)
+  const failures = details?.timeline[0]?.handlers[0]?.steps.map(({ failure }) => failure)
+  expect(failures).toEqual(['Error: down', expect.stringContaining(SECRET)])
 })
 
 it.each([

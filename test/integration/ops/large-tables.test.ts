@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { notFoundText, readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents } from '../../../src/console/views/event-lists.ts'
 import { showEvent } from '../../../src/ops/index.ts'
+import { describeLoss } from '../../../src/ops/show/loss-notes.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
@@ -78,6 +79,25 @@ describe('`show` of a stored loss', () => {
     })
   })
 
+  it('a repair skips an event that was discarded with --unfinished, and sends the other losses', async () => {
+    const { type, run, runs, ...world } = await open()
+    const id = await world.lose({ key: 'order/17' })
+    await world.lose({ key: 'order/18' })
+    world.skip(LATER)
+    await world.invoke()
+    growTable()
+
+    await type('discard', id, '--unfinished', '--scan', '--reason', 'written again', '--yes')
+    await type('verify', '--repair', '--yes')
+    await run()
+    expect(runs).toEqual(['pay first', 'pay order/18'])
+  })
+
+  it('does not call a row without a TTL expired', () => {
+    const { notes } = describeLoss([{ id: 'a', ledgerTable: 'ledger', handlers: [] }], true, Date.now())
+    expect(notes).toEqual([{ text: expect.not.stringContaining('expired') }])
+  })
+
   it('says that the data is gone if a scan has found no row', async () => {
     const { type, id, expire, skip } = await lose()
     skip(8 * DAY)
@@ -89,6 +109,11 @@ describe('`show` of a stored loss', () => {
     growTable()
     expect((await type('show', id, '--scan')).said).toContain('Its key, group and data are gone')
   })
+})
+
+it('`status --json` omits the time of the last dead letter, which is only for the console', async () => {
+  const { type } = await open()
+  expect(JSON.parse((await type('status', '--json')).said)).not.toHaveProperty('lastLetterAt')
 })
 
 it('the message for an unknown prefix says what finds an event that no handler has started', async () => {
@@ -172,4 +197,14 @@ it("the console's search finds a worker's pending event, and still shows the sta
   expect((await find(events[0]?.id)).events).toMatchObject([{ key: 'new', state: 'worker' }])
   expect((await find('failing')).events).toMatchObject([{ stateName: 'retrying', failure: 'Error: down' }])
   expect((await find(events[0]?.id, { workerSources: [] })).events).toEqual([])
+})
+
+it("the console's search says so if it has not read all of a worker's events", async () => {
+  const workers = openWiredWorkers()
+  const isCut = async () => (await findEvents(checkSystem('console', workers.system), 'order', undefined)).isCut
+  for (let n = 0; n < 10; n++) await workers.write(...Array.from({ length: 100 }, () => ({})))
+  expect(await isCut()).toBe(false)
+
+  await workers.write({})
+  expect(await isCut()).toBe(true)
 })

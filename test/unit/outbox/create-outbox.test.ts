@@ -146,6 +146,13 @@ describe('outbox.transact', () => {
       { reason: 'ValidationError', index: 0 },
     ],
     [
+      'INVALID_TRANSACTION without naming a property that a wrapped error lacks',
+      new Error('failed', { cause: reasons({ Code: 'ValidationError', Message: 'secret' }, { Code: 'None' }) }),
+      'INVALID_TRANSACTION',
+      'DynamoDB refused writes[0] (ValidationError). Nothing was written. For the reason, see error.cause.',
+      { reason: 'ValidationError', index: 0 },
+    ],
+    [
       'INVALID_TRANSACTION naming the event that DynamoDB rejected',
       transactionCanceled('None', 'ValidationError'),
       'INVALID_TRANSACTION',

@@ -79,6 +79,7 @@ it.each([
   ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
   ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
   ['', 'Transaction request cannot include multiple operations on one item'],
+  ['', 'Item size has exceeded the maximum allowed size'],
   // AWS's API reference lists these for the cancellation reason `ValidationError`.
   ['', 'The update expression attempted to update the secondary index key beyond allowed size limits'],
   ['', 'The update expression attempted to update the secondary index key to unsupported type'],
