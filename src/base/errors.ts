@@ -231,7 +231,11 @@ function invalidActionText(error: unknown): string | undefined {
 
   const index = reasons.findIndex((reason) => propertyOf(reason, 'Code') === 'ValidationError')
   const said = propertyOf(reasons[index], 'Message')
-  return isText(said) ? failureReason(`${errorName(error)}: TransactItems[${index}]: ${said}`) : undefined
+  if (!isText(said)) return undefined
+
+  // A handler may have put its own words before DynamoDB's message.
+  const [, context = ''] = /^(.{1,100}).*Transaction cancel/.exec(thrownMessage(error)) ?? []
+  return failureReason(`${errorName(error)}: ${context}TransactItems[${index}]: ${said}`)
 }
 
 /**

@@ -12,6 +12,13 @@ it('the reason of a canceled transaction names its first invalid action', () => 
   expect(thrownReason(error)).toBe(`${NAME}: TransactItems[2]: first`)
 })
 
+it("that reason keeps the start of what a handler has put before the exception's message", () => {
+  const withContext = (context: string) =>
+    thrownReason(Object.assign(canceled(invalid('why')), { message: `${context}Transaction cancelled` }))
+  expect(withContext('Order 17: ')).toBe(`${NAME}: Order 17: TransactItems[0]: why`)
+  expect(withContext('long '.repeat(90))).toBe(`${NAME}: ${'long '.repeat(20)}TransactItems[0]: why`)
+})
+
 it.each([
   ['no action is invalid', CONDITION],
   ['DynamoDB does not say why', invalid()],
