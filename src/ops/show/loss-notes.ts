@@ -1,4 +1,4 @@
-import type { StoredLoss } from '../store/dynamo-verifier-items.ts'
+import { type StoredLoss, TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { WithSkippedChecks } from '../unchecked.ts'
 import type { EventNote } from './event-notes.ts'
 
@@ -18,9 +18,6 @@ const EXPIRED = `${LOST}, and its outbox row has expired since. DynamoDB deletes
 const NOT_READ = `${LOST}. Do not write it again: \`verify --repair\` sends it from its outbox row.`
 const NEEDS_SCAN = 'whether its outbox row still exists: `show` finds it with --scan'
 
-/** The record rounds the TTL down by up to this long. */
-const ROUNDING_MS = 3_600_000
-
 export function describeLoss(
   records: readonly StoredLoss[],
   needsScan: boolean,
@@ -28,6 +25,6 @@ export function describeLoss(
 ): WithSkippedChecks & { readonly notes: readonly EventNote[] } {
   if (!needsScan) return { notes: [{ text: GONE }] }
 
-  const hasExpired = records.every(({ expires }) => expires !== undefined && expires + ROUNDING_MS <= now)
+  const hasExpired = records.every(({ expires }) => expires !== undefined && expires + TTL_ROUNDING_MS <= now)
   return { notes: [{ text: hasExpired ? EXPIRED : NOT_READ }], unchecked: [NEEDS_SCAN] }
 }

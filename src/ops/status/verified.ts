@@ -1,6 +1,7 @@
 import { errorName } from '../../base/errors.ts'
 import { formatTime, pluralize, shellQuote } from '../format.ts'
 import type { InternalConcern } from '../notice.ts'
+import { TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'
@@ -64,7 +65,7 @@ export async function readVerified(system: CheckedSystem, unchecked: SkippedChec
     ...(last?.lookedUp !== undefined && { lookedUp: last.lookedUp }),
     unknown: last?.unknown ?? 0,
     unaccounted: totalOf(losses),
-    events: losses.listed.map((loss) => eventOf(loss, system.clock.now())),
+    events: losses.listed.map((loss) => eventOf(loss, system.clock.now() - TTL_ROUNDING_MS)),
     unchecked: last?.unchecked ?? [],
     isLate: late,
   }

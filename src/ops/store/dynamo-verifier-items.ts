@@ -69,6 +69,9 @@ export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly 
   return losses
 }
 
+/** The record of a lost event rounds its row's TTL down by up to this long. */
+export const TTL_ROUNDING_MS = 3_600_000
+
 /** A lost event, as recorded by the verifier. The record remains after the event's outbox row has expired. */
 export type StoredLoss = {
   readonly id: string

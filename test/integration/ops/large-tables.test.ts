@@ -65,13 +65,15 @@ describe('`show` of a stored loss', () => {
   })
 
   it('calls the row expired only after its TTL, which the record has rounded down', async () => {
-    const { id, system, skip, clock } = await lose()
+    const { id, system, skip, clock, status } = await lose()
     const { row } = (await showEvent(system, { source: 'shop', key: 'order/17' })) ?? {}
     const expires = (row?.expires ?? expect.fail()) * 1000
 
     skip(Math.floor(expires / HOUR) * HOUR - clock.now())
     expect((await showEvent(system, { id }))?.notes).toEqual([expect.not.stringContaining('expired')])
+    expect((await status()).verified?.events[0]).not.toHaveProperty('expired')
     skip(HOUR + MINUTE)
+    expect((await status()).verified?.events[0]).toHaveProperty('expired')
     // DynamoDB has not deleted the row yet, so its data is not gone.
     expect(await showEvent(system, { id })).toMatchObject({
       notes: [expect.stringMatching(/has expired since\. DynamoDB deletes it .*`verify --repair`/)],
