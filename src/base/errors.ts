@@ -221,6 +221,9 @@ function errorText(error: unknown): string {
 /** Matches DynamoDB's words in a reason from {@link invalidActionText}. Such reasons are stored, so never reword it. */
 export const INVALID_ACTION = /TransactItems\[\d+\]: .*/
 
+/** Matches DynamoDB's message for a canceled transaction, also if its list of codes is cut off. */
+const ONLY_CODES = /:? ?Transaction cancelled(, please refer cancellation reasons for specific reasons \[[\w, ]*\]?)?/
+
 /**
  * Says why DynamoDB canceled a transaction as invalid, because the exception's own message lists only codes. The text can
  * contain a user's value. So it is not part of {@link thrownMessage}, which `ctx.logger` prints.
@@ -233,9 +236,9 @@ function invalidActionText(error: unknown): string | undefined {
   const said = propertyOf(reasons[index], 'Message')
   if (!isText(said)) return undefined
 
-  // A handler may have put its own words before DynamoDB's message.
-  const [, context = ''] = /^(.{1,100}).*Transaction cancel/.exec(thrownMessage(error)) ?? []
-  return failureReason(`${errorName(error)}: ${context}TransactItems[${index}]: ${said}`)
+  // A handler may have changed the message. Its words come last, so that they cannot push out DynamoDB's.
+  const added = thrownMessage(error).replace(ONLY_CODES, '').trim()
+  return failureReason(`${errorName(error)}: TransactItems[${index}]: ${said}${added && ` (${added})`}`)
 }
 
 /**

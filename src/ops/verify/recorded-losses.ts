@@ -1,6 +1,7 @@
 import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { Identity } from '../wiring/handler-records.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
@@ -36,7 +37,6 @@ export type RecordedLosses = { readonly listed: RecordedLoss[]; readonly counted
 
 type Owner = Pick<RecordedLoss, 'consumer' | 'ledgerTable'> & Partial<Pick<RecordedLoss, 'handlers' | 'type'>>
 
-const HOUR_MS = 3_600_000
 /**
  * Maximum number of lost events to list individually. Any more are only counted. Rechecking this many takes a minute or
  * two.
@@ -116,7 +116,7 @@ function keptOf(event: RelayedEvent, { handlers }: UnaccountedEvent): Partial<Re
     life,
     type,
     sentAt,
-    expires: Number.isFinite(expires) ? Math.floor(expires / HOUR_MS) * HOUR_MS : undefined,
+    expires: Number.isFinite(expires) ? Math.floor(expires / TTL_ROUNDING_MS) * TTL_ROUNDING_MS : undefined,
     unowed: handlers.length === 0 ? { type, first } : undefined,
   })
 }

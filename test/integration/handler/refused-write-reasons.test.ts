@@ -84,6 +84,7 @@ describe.each(Object.entries(WAYS))('if DynamoDB refuses a write of %s', (_, wri
     const { letters, shown, step, logs, system } = await handle((ctx, table) => write(wrong, ctx, table))
 
     expect(letters).toMatchObject([{ attempts: 1, reason: expect.stringContaining(why) }])
+    expect(letters[0]?.reason).not.toContain('please refer')
     expect(shown).toContain(why)
     expect(`${step?.failure} ${step?.stack}`).toContain(why)
     expect(JSON.stringify(logs)).not.toContain(why)

@@ -12,11 +12,22 @@ it('the reason of a canceled transaction names its first invalid action', () => 
   expect(thrownReason(error)).toBe(`${NAME}: TransactItems[2]: first`)
 })
 
-it("that reason keeps the start of what a handler has put before the exception's message", () => {
-  const withContext = (context: string) =>
-    thrownReason(Object.assign(canceled(invalid('why')), { message: `${context}Transaction cancelled` }))
-  expect(withContext('Order 17: ')).toBe(`${NAME}: Order 17: TransactItems[0]: why`)
-  expect(withContext('long '.repeat(90))).toBe(`${NAME}: ${'long '.repeat(20)}TransactItems[0]: why`)
+const CODES = 'Transaction cancelled, please refer cancellation reasons for specific reasons [ValidationError, None]'
+const withMessage = (message: string) => Object.assign(canceled(invalid('why')), { message })
+
+it.each([
+  [CODES, ''],
+  [CODES.replace('None', 'None, '.repeat(99)), ''],
+  [`Order 17: ${CODES}`, ' (Order 17)'],
+  [`${CODES} for order 17`, ' (for order 17)'],
+  ['Cannot book order 17', ' (Cannot book order 17)'],
+])("that reason keeps only what a handler has added to the exception's message: %#", (message, added) => {
+  expect(thrownReason(withMessage(message))).toBe(`${NAME}: TransactItems[0]: why${added}`)
+})
+
+it("a handler's long texts do not push out DynamoDB's words", () => {
+  const error = new Error('long '.repeat(100), { cause: withMessage(`${'注文'.repeat(100)}: ${CODES}`) })
+  expect(thrownReason(error)).toContain('TransactItems[0]: why')
 })
 
 it.each([
