@@ -106,7 +106,7 @@ it('takes follow-up events for copies only if their causes are, and lists a copy
   const { lines, err } = list([...orders, ...items])
   expect(lines).toEqual(['shop/pay order-3 handled', ...queued('item-3')])
   expect(err).toContain('shop/pay: 6 kept, 1 to discard, 1 extra runs already done')
-  expect(list(items)).toEqual({ code: 0, lines: [], err: expect.stringContaining('Found no copies') })
+  expect(list(items)).toEqual({ code: 0, lines: [], err: expect.stringMatching(/Found no copies.*--data --scan/) })
 })
 
 it('keeps equal follow-up events of one event, unless the cause is ignored', () => {

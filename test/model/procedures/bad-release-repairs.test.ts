@@ -65,6 +65,8 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
         return { shop: { handlers: [charge] }, books: { handlers: [add] } }
       }
       const { shop, confirm, transact, search, pause, resume } = openIncident(seed, consumersFor('order.paid'))
+      const page = await shop.read('operate/repair-wrong-data.md#5-bring-back-the-events-that-you-have-set-aside')
+      shop.enlargeTables()
       const inGroup = (type: string, data: Amount): NewEvent => ({ source: 'shop', group: 'ann', type, data })
       await transact([inGroup('order.paid', { order: 'early', cents: 5 })])
       await untilSent(shop)
@@ -97,9 +99,10 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       for (const [n, event] of wrong.entries()) {
         const { order, cents } = amountOf(event)
         const correction = inGroup('order.corrected', { order, cents: cents / 100, wrongCents: cents })
-        const { events } = await transact([{ ...correction, key: `corrected/${event.id}` }])
+        await transact([{ ...correction, key: `corrected/${event.id}` }])
         await untilSent(shop)
-        expect((await shop.type(`show ${events[0]?.id}`, 'any')).words).toMatch(/\brelayed\b/)
+        page.says('wait until `show shop corrected/<id>` says')
+        expect((await shop.type(`show shop corrected/${event.id}`, 'any')).words).toMatch(/\brelayed\b/)
 
         const next = mistake === 'brings all back at once' ? undefined : wrong[n + 1]
         const due = later.filter(({ sequence }) => next === undefined || Number(sequence) < Number(next.sequence))

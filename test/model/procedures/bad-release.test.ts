@@ -24,6 +24,34 @@ function openWith(handlers: readonly Handler[]) {
   return { shop, publish }
 }
 
+describe('on a large table, an event that no handler has started', () => {
+  async function openQueued() {
+    const { shop } = openWith([on('paid', 'send-invoice', () => {})])
+    shop.enlargeTables()
+    await shop.type('pause shop/send-invoice --reason "bad release" --yes')
+    await shop.perform(() => shop.publish(eventOf('paid', { name: 'queued', n: 0 }, { key: 'paid/17' })))
+    await untilSent(shop)
+    return { shop, id: idOf(shop, 'queued') }
+  }
+
+  it('is shown with its data by the command that checks ids.txt', async () => {
+    const { shop, id } = await openQueued()
+    const printed = await quoted(`${PAGE}#find-the-events`, 'show <id> ')
+    expect((await shop.type(printed.replace('<id>', id))).words).toContain('"name":"queued"')
+  })
+
+  it('is shown as relayed by the command that waits for a new event', async () => {
+    const { shop } = await openQueued()
+    const printed = await quoted(`${PAGE}#if-waiting-events-need-it-first`, 'show')
+    expect((await shop.type(printed.replace('<key>', 'paid/17'))).words).toContain('state relayed')
+  })
+
+  it('control: is not found by its id without `--scan`', async () => {
+    const { shop, id } = await openQueued()
+    expect((await shop.type(`show ${id} --data`, 2)).words).toContain('Event not found')
+  })
+})
+
 describe('a reservation that has been canceled since', () => {
   function openStock() {
     const stock = { free: 10, isSwallowed: false }

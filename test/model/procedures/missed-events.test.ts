@@ -31,6 +31,26 @@ it('the dry run for missed events names the group of a keyed event only with --j
   expect(events).toMatchObject([{ id: idOf(shop, 'missed'), group: 'customer-9' }])
 })
 
+it('on a large table, a missed timer is replayed by its id only with `--scan`', async () => {
+  const shop = openShop(SEED, () => ({ consumers: { shop: { ignore: ['invoice.due'] } } }))
+  shop.traffic.isOn = false
+  shop.enlargeTables()
+  await shop.place()
+  const timer = eventOf('invoice.due', { name: 'missed', n: 1 }, { deliverAt: shop.now() + MINUTE })
+  await shop.perform(() => shop.publish(timer))
+  await shop.pass(5 * MINUTE)
+  const handlers = [shop.app.handler('invoice.due', 'send-confirmation')]
+  await shop.deploy({ consumers: { shop: { handlers, ignore: [] } } })
+
+  const page = await shop.read(`${PAGE}#send-missed-events`)
+  page.says('keep `--missing` and `--scan`')
+  const replay = `replay ${idOf(shop, 'missed')} --handler shop/send-confirmation --missing --yes`
+  expect((await page.type(replay, 1)).words).toContain('1 not found')
+  await page.type(`${replay} --scan`)
+  await shop.pass(MINUTE)
+  expect(shop.record.effects.map(({ text }) => text)).toContain('send-confirmation missed')
+})
+
 describe('a handler has paid and then thrown, two days before the recovery from a rollback', () => {
   async function recover(discardsUnder?: string): Promise<string[]> {
     const shop = openShop(SEED)

@@ -230,8 +230,8 @@ describe('restoring a ledger', () => {
     readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
     /** Runs before the dead-letter queue is purged. */
     readonly rescue?: () => Promise<unknown>
-    /** Step 8 discards with `--unfinished` instead of `--related`. */
-    readonly keepsFollowUps?: boolean
+    /** Step 8 discards by id with these flags, instead of by source and key. */
+    readonly discardsById?: string
     /** The step or flag that is left out. */
     readonly mistake?: 'queue' | 'dead-letter queue' | '--handler'
   }
@@ -285,7 +285,7 @@ describe('restoring a ledger', () => {
     page.says('(lost-events.md#after-a-queue-was-purged)')
     await repair.next('verify --after-seconds 0 --repair --yes', 1)
     const only = mistake === '--handler' ? '' : '--handler shop/confirm'
-    const unwanted = steps.keepsFollowUps ? `${idOf(shop, 'unwanted')} --unfinished` : 'shop unwanted --related'
+    const unwanted = steps.discardsById ? `${idOf(shop, 'unwanted')} ${steps.discardsById}` : 'shop unwanted --related'
     await page.type(`discard ${unwanted} ${only} --reason test --yes`)
     await repeat()
     traffic.isOn = true
@@ -317,9 +317,20 @@ describe('restoring a ledger', () => {
     })
   })
 
-  it('`discard --unfinished` repeats the discard of an event that has no ledger row yet', async () => {
-    expect((await restore(openWithKeys(SEED), { keepsFollowUps: true })).audit).toEqual({})
-  })
+  it.each(['--unfinished', '--related'])(
+    'on a large table, `discard %s` needs `--scan` for the id of an event that has no ledger row yet',
+    async (flag) => {
+      const shop = openWithKeys(SEED)
+      shop.enlargeTables()
+      const page = await shop.read(LEDGER)
+      page.says('Add `--scan` to each command that names such an event by its id')
+      const withoutScan = async () => {
+        const { words } = await shop.type(`discard ${idOf(shop, 'unwanted')} ${flag} --reason test --yes`, 2)
+        expect(words).toContain('Event not found')
+      }
+      expect((await restore(shop, { rescue: withoutScan, discardsById: `${flag} --scan` })).audit).toEqual({})
+    },
+  )
 
   it('`discard --related` without `--handler` loses the effect of another handler', async () => {
     const { audit } = await restore(openWithKeys(SEED), { mistake: '--handler' })

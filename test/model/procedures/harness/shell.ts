@@ -9,6 +9,7 @@ import type { Simulator } from '../../simulator/simulator.ts'
 import type { Region } from './region.ts'
 
 const USAGE_ERROR = 2
+const LARGE_TABLE = { TableSizeBytes: 17 * 1024 ** 2 }
 /** The CLI itself asks for these flags, so a page need not mention them. */
 const ASKED_FOR = ['--yes', '--reason']
 
@@ -19,9 +20,10 @@ export type Type = (line: string, code?: ExitCode) => Promise<Typed>
 
 /**
  * Runs the CLI in this process. Until it ends, its clients for DynamoDB, SQS and SSM reach the simulator, and the
- * system clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output.
+ * system clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output. With `isLarge`, each table reports
+ * over 16 MB.
  */
-export async function runLine(simulator: Simulator, region: Region, line: string): Promise<Typed> {
+export async function runLine(simulator: Simulator, region: Region, line: string, isLarge = false): Promise<Typed> {
   await region.catchUpSweeper()
   const operator = simulator.spawn('operator')
   const sqs = simulator.sqs.clientFor(operator)
@@ -34,7 +36,7 @@ export async function runLine(simulator: Simulator, region: Region, line: string
   const sendToDynamo = async (command: unknown, options?: object): Promise<unknown> => {
     if (!(command instanceof DescribeTableCommand)) return dynamo.send(command as never, options)
     const CreationDateTime = new Date(region.createdAt(command.input.TableName ?? '') ?? 0)
-    return { Table: { ...(await dynamo.send(command)).Table, CreationDateTime } }
+    return { Table: { ...(await dynamo.send(command)).Table, CreationDateTime, ...(isLarge && LARGE_TABLE) } }
   }
   const Parameters = region.parameters()
   const realClock = { ...systemClock }

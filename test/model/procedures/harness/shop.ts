@@ -48,6 +48,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
   const written: (Order & { readonly type: string; readonly id: string; readonly at: number })[] = []
   let orders = 0
   let lastTimerAt = 0
+  let isLarge = false
   let producing: Promise<unknown> = Promise.resolve()
 
   const publish = async (...events: readonly NewEvent[]): Promise<void> => {
@@ -98,7 +99,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     const type: Type = async (line, code = 0) => {
       planOrders(1, 3000)
       await run(() => false, 2000)
-      const typed = await perform(() => runLine(simulator, region, line))
+      const typed = await perform(() => runLine(simulator, region, line, isLarge))
       if (code !== 'any') expect(typed.code, `${line}: ${typed.words}`).toBe(code)
       return typed
     }
@@ -180,6 +181,10 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     messagesIn,
     /** From now on, no handler fails. */
     fix,
+    /** From now on, the tables are too large for the CLI to scan them without `--scan`. */
+    enlargeTables: (): void => {
+      isLarge = true
+    },
     audit,
     /** Sets the recurring timer, and places the orders `held`, `retrying` and `dead`, which fail until `fix`. */
     start: async (): Promise<void> => {
