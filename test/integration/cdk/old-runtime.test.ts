@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { Aspects, Stack } from 'aws-cdk-lib'
 import { Annotations, Match } from 'aws-cdk-lib/assertions'
 import {
@@ -8,9 +9,10 @@ import {
   Runtime,
   RuntimeFamily,
 } from 'aws-cdk-lib/aws-lambda'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp } from '../../support/cdk/cdk.ts'
+import { readSection } from '../../support/project/pages.ts'
 
 it('synthesis warns once of each producer and consumer whose Node.js runtime is below 22', () => {
   const stack = new Stack(createApp(), 'Stack')
@@ -42,4 +44,30 @@ it('synthesis warns once of each producer and consumer whose Node.js runtime is 
     ['Aliased', 'Consumer', 'Granted', 'Producer'].map((id) => `/Stack/${id}`),
   )
   expect(warnings[0]?.entry.data).toContain('Set its `runtime` to Runtime.NODEJS_24_X')
+})
+
+/** Synthesizes a consumer with inline code, and returns its warning about the runtime, if any. */
+function warningFor(runtime: Runtime): string | undefined {
+  const stack = new Stack(createApp(), 'Stack')
+  const code = Code.fromInline(' ')
+  const handler = new LambdaFunction(stack, 'Consumer', { runtime, handler: 'index.handler', code })
+  new TransactionalOutbox(stack, 'Outbox').addConsumer('Ship', { handler })
+  const [warning] = Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('needs Node.js'))
+  return warning && String(warning.entry.data)
+}
+
+describe.each([
+  ['the warning', async () => warningFor(Runtime.NODEJS_20_X) ?? ''],
+  ['install.md', () => readSection('docs/start/install.md')],
+])('%s', (_, read) => {
+  it('advises a `new Runtime(…)` that accepts inline code', async () => {
+    const [advised = ''] = /new Runtime\(.*?\)/.exec(await read()) ?? []
+    const runtime: Runtime = runInNewContext(advised, { Runtime, RuntimeFamily })
+    expect(runtime.name).toBe('nodejs24.x')
+    expect(warningFor(runtime)).toBeUndefined()
+  })
+
+  it('names all that keeps a function on Node.js 22', async () => {
+    expect(await read()).toMatch(/callback.*context\.succeed.*context\.fail.*context\.done/)
+  })
 })
