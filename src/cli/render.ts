@@ -103,8 +103,13 @@ function asFields(head: Row, row: Row): readonly Field[] {
   return head.map((name, n) => [name, row[n] || undefined])
 }
 
-/** A table row with a wrapped `text` below it. `exact` is printed after `text`, without wrapping. */
-export type TextEntry = { readonly cells: Row; readonly text: string; readonly exact?: string }
+/** A table row with a wrapped `text` below it. Each of the `notes` then begins a new line. `exact` comes last, without wrapping. */
+export type TextEntry = {
+  readonly cells: Row
+  readonly text: string
+  readonly notes?: readonly string[]
+  readonly exact?: string
+}
 
 /** Long lists are split into tables of this size, because cli-table3's rendering time grows faster than linearly. */
 const ENTRIES_PER_TABLE = 100
@@ -126,8 +131,8 @@ export function renderEntries(head: Row, entries: readonly TextEntry[], width: n
     .join('')
 }
 
-function textOf({ text, exact }: TextEntry, width: number): string {
-  return [wrap(text, width), exact].filter(Boolean).join('\n')
+function textOf({ text, notes = [], exact }: TextEntry, width: number): string {
+  return [...[text, ...notes].map((one) => wrap(one, width)), exact].filter(Boolean).join('\n')
 }
 
 function renderUnframed(head: Row, entry: TextEntry, width: number): string {

@@ -51,7 +51,8 @@ export function unmatchedHints(unmatched: Values, lists: MultiValueMode): readon
 /** Returns a hint about the value's encoding or its commas, with a leading space, or else ''. */
 function likelyCause(flag: string, value: string, lists: MultiValueMode): string {
   if (isMisencoded(value)) return ` It ${MISENCODED}.`
-  if (!value.includes(',')) return ''
+  // A failure is a sentence, and each of its parts would select other dead letters too.
+  if (flag === 'failure' || !value.includes(',')) return ''
   const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellQuote(part.trim())}`))
   const how = lists === 'repeat' ? `repeat the flag: ${parts.join(' ')}` : 'run the command once for each'
   return ` A comma is part of a name. For several, ${how}.`

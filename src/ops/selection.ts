@@ -1,7 +1,7 @@
 import { isText } from '../base/members.ts'
 import { invalidSetting, readOptions } from '../base/options.ts'
 import type { EventNames } from '../ledger/format/ledger-row.ts'
-import { failureKind, kindWithLetterIds, maskValues } from './failure-kind.ts'
+import { matchesFailure } from './failure-filter.ts'
 import { anyOf, checkOneOrMany, valuesOf } from './one-or-many.ts'
 import { selectsHandler } from './system.ts'
 
@@ -19,7 +19,7 @@ export type Selection = {
   readonly handler?: string | readonly string[]
   /**
    * A substring of the error message. You can also pass a `groups[].failure` value from `listDeadLetters`, in which ids
-   * and numbers are masked, such as `order # not found`.
+   * and numbers are masked, such as `order # not found`. Any run of white space matches any other.
    */
   readonly failure?: string | readonly string[]
   /** The source of the events. */
@@ -66,8 +66,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   },
   failure: {
     rule: 'must be a part of the failure text',
-    fits: ({ reason = '' }, text) =>
-      [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)].some((form) => form.includes(text)),
+    fits: ({ reason = '' }, text) => matchesFailure(reason, text),
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },

@@ -64,16 +64,20 @@ export function deadLettersCommand(io: Io): Command {
     .option('--after <cursor>', 'show the next page')
 }
 
+/** A kind masks values that can be the cause, such as the name of a missing property. So each has a real reason. */
 function describeGroups({ groups, items }: DeadLetters): Block {
-  const rejected = Map.groupBy(
-    items.filter(({ notAcceptedBy }) => notAcceptedBy !== undefined),
-    ({ reason }) => failureKind(reason),
-  )
-  const lines = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
-    cells: [String(amount), handler, formatTime(firstSince)],
-    text: failure + destinationsText(rejected.get(failure)?.filter((item) => item.handler === handler)),
-    exact: `example: ${shellQuote(example)}`,
-  }))
+  const byKind = Map.groupBy(items, ({ handler, reason }) => JSON.stringify([handler, failureKind(reason)]))
+  const lines = groups.map(({ handler, failure, count: amount, firstSince, example }) => {
+    const members = byKind.get(JSON.stringify([handler, failure])) ?? []
+    const { reason = failure } = members.find(({ id }) => id === example) ?? {}
+    const isShared = members.every((item) => item.reason === reason)
+    return {
+      cells: [String(amount), handler, formatTime(firstSince)],
+      text: isShared ? reason : failure,
+      notes: [isShared ? '' : `such as: ${reason}`, destinationsText(members)],
+      exact: `example: ${shellQuote(example)}`,
+    }
+  })
   return entries(['count', 'handler', 'first seen'], lines)
 }
 
@@ -82,15 +86,16 @@ function describeEach({ items }: DeadLetters): Block {
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
       cells: [shellQuote(item.id), formatTime(item.since), stateNameInListing(item)],
-      text: `${item.handler}: ${item.reason}${destinationsText([item])}`,
+      text: `${item.handler}: ${item.reason}`,
+      notes: [destinationsText([item])],
       exact: item.body === undefined ? deadLetterLabel(item) : dataLine(item),
     }))
   return entries(['event', 'since', 'state'], lines)
 }
 
-function destinationsText(items: DeadLetters['items'] = []): string {
+function destinationsText(items: DeadLetters['items']): string {
   const names = new Set(items.flatMap(({ notAcceptedBy = [] }) => notAcceptedBy))
-  return names.size === 0 ? '' : ` (not accepted by ${[...names].join(', ')})`
+  return names.size === 0 ? '' : `(not accepted by ${[...names].join(', ')})`
 }
 
 /**
