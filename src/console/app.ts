@@ -93,7 +93,11 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
 
     const origin = c.req.header('origin')
     const isOwn = origin === `http://${host}` || (origin === undefined && c.req.method === 'GET')
-    if (c.req.header('host') !== host || !isOwn) return c.text(`Open http://${host} instead.`, 403)
+    if (c.req.header('host') !== host || !isOwn)
+      return c.text(
+        `Open http://${host} instead. If you use a tunnel, such as ssh -L, forward the same port number.`,
+        403,
+      )
     return next()
   })
   app.use('/api/*', async (c, next) =>

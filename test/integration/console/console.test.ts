@@ -76,6 +76,15 @@ it.each([
   expect((await ask('/api/events')).body.events).toEqual([])
 })
 
+it('the console tells a browser behind a tunnel to forward the same port number', async () => {
+  const open = (headers = {}) => ask('/', { headers: { origin: undefined, ...headers } })
+  expect(await open({ host: '127.0.0.1:1' })).toMatchObject({
+    status: 403,
+    body: expect.stringMatching(/^Open http:\/\/127\.0\.0\.1:\d+ instead\. .*forward the same port number/),
+  })
+  expect(await open()).toMatchObject({ status: 200 })
+})
+
 it('the console does not expose data to other sites or to requests without the token', async () => {
   const refused = await ask('/api/status', { headers: { authorization: undefined } })
   expect(refused).toMatchObject({ status: 401, body: { error: expect.stringContaining('Open the address') } })
