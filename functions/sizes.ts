@@ -5,7 +5,7 @@ const RELEASED = {
   'all-destinations': 1_012_802,
   verifier: 1_001_596,
   relayAboveClients: 64_452,
-  consumerAboveClients: 221_648,
+  consumerAboveClients: 223_182,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
