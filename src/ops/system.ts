@@ -135,6 +135,10 @@ export function ledgers(system: CheckedSystem): readonly LedgerTable[] {
   return [...names].map((name) => ledgerNamed(system, name))
 }
 
+export function hasLedger({ consumers, ledgerTables = [] }: OutboxSystem): boolean {
+  return consumers.length + ledgerTables.length > 0
+}
+
 export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string): LedgerTable {
   return { client: dynamo, tableName, clock }
 }

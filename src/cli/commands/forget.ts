@@ -6,6 +6,7 @@ import type { NamedEvent } from '../../ops/forget/summarize-event.ts'
 import type { UnreachableEvent } from '../../ops/forget/unreachable.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
+import { hasLedger } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
@@ -23,7 +24,7 @@ export function forgetCommand(io: Io): Command {
     name: 'forget',
     summary: 'delete the data of an event or a group (needs --yes)',
     examples: [
-      'forget shop order/17',
+      'forget shop order/17 --scan',
       'forget 3fa9c1d2 --reason "request 204"',
       'forget shop --group customer-9 --related',
     ],
@@ -56,14 +57,16 @@ export function forgetCommand(io: Io): Command {
       const unreachable = await trace()
 
       const tally = tallyOf(report)
-      const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
       const cautions = [
         describeUnreachable(unreachable),
         warnings.map((warning) => `! ${warning}`),
         isGroup(ref) && ABOUT_TIMERS,
       ]
       if (options.json) printToStderr(io, cautions)
-      const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
+      const queued = [
+        hasLedger(system) ? describeQueued(report, unreachable, options) : describeUnstoppable(report),
+        cautions,
+      ]
 
       if (yes) {
         // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still

@@ -5,6 +5,7 @@ import { lettersText, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import type { Filter } from '../../ops/selection.ts'
+import { NO_LEDGER } from '../../ops/show/list-retries.ts'
 import { type DeadItem, type HandlerCounts, itemState } from '../../ops/stored-messages/dead-item.ts'
 import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
@@ -155,10 +156,10 @@ function selectionHints(
   ]
 }
 
-function missingNotes({ missing = [], aborted }: RedriveSummary): readonly string[] {
+function missingNotes({ missing = [], aborted, unchecked }: RedriveSummary): readonly string[] {
   if (aborted) return missing.map((id) => `! Stopped before ${shellQuote(id)}.`)
   const notes = missing.map((id) => `! No selected dead letter has the id ${shellQuote(id)}.`)
-  return missing.every(separatorIn)
+  return missing.every(separatorIn) || unchecked?.includes(NO_LEDGER)
     ? notes
     : [...notes, 'Such an event may be handled, or only queued. `show` with its id says which.']
 }

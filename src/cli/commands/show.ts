@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { omitUndefined } from '../../base/members.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
+import { withUnread } from '../../ops/find/search.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'
 import { asEventView, readInternalEventView } from '../../ops/show/show-event.ts'
 import { showGroup } from '../../ops/show/show-group.ts'
@@ -69,7 +70,8 @@ export function showCommand(io: Io): Command {
       onProgress: progress.seen,
     }
     const view = await readInternalEventView(system, ref, request, functionsOf(found)).finally(progress.end)
-    if (view === undefined) throw usageError(timer === undefined ? notFound('show', args, options) : TIMER_ENDED)
+    if (view === undefined)
+      throw usageError(timer === undefined ? withUnread(notFound('show', args, options), system) : TIMER_ENDED)
     return { json: asEventView(view), text: describeEvent(view, { isScanned: options.scan === true }), ok: true }
   })
 

@@ -3,6 +3,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
 import { type FoundEvents, findEvents } from '../find/find-events.ts'
 import { separatorText, spellingsOf, splitIds } from '../find/pasted-id.ts'
+import { withUnread } from '../find/search.ts'
 import { NOT_IN_SOURCE, pluralize } from '../format.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
 import type { OutboxSystem } from '../system.ts'
@@ -42,8 +43,8 @@ export async function stopListed(
   const found = await findEvents(system, ids, search)
   const { events, missing, needsScan } = found
   if (ids.length === 2 && !areIds(ids, found)) {
-    const advice = needsScan ? ' If these are two ids, add --scan.' : ' The two arguments were also tried as ids.'
-    const why = separatorText(ids[0] ?? '') ?? NOT_IN_SOURCE + advice
+    const asIds = needsScan ? 'If these are two ids, add --scan.' : 'The two arguments were also tried as ids.'
+    const why = separatorText(ids[0] ?? '') ?? `${withUnread(NOT_IN_SOURCE, system, search)} ${asIds}`
     throw new OutboxError('INVALID_SETTING', `Event not found. ${why}`)
   }
   const separator = missing.map(separatorText).find(Boolean)

@@ -5,7 +5,7 @@ import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, findEvent, isStored } from '../find/find-event.ts'
 import { separatorText } from '../find/pasted-id.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
-import type { Search, SearchOptions } from '../find/search.ts'
+import { type Search, type SearchOptions, withUnread } from '../find/search.ts'
 import { NOT_IN_SOURCE } from '../format.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { createResumption, type Resumption } from '../stored-messages/resumption.ts'
@@ -71,7 +71,7 @@ export async function stopFanOut(
   if (event === undefined || !isStored(event))
     throw new OutboxError(
       'INVALID_SETTING',
-      `Event not found. ${'id' in ref ? whyNotFound(ref.id, scope) : NOT_IN_SOURCE}`,
+      withUnread(`Event not found. ${'id' in ref ? whyNotFound(ref.id, scope) : NOT_IN_SOURCE}`, system, search),
     )
 
   const result = await stopEvents([event], { ...options, system, act, resumption, scope })
@@ -92,7 +92,7 @@ export function checkStop(
     throw invalidSetting('handler', 'must be the name of one handler, as "consumer/handler"')
 
   const act = historyEntry('discard', { by, reason, at: system.clock.now() })
-  return { system, act, search: { ...options, unchecked: new Set() } }
+  return { system, act, search: { ...options, unchecked: new Set(), partlyRead: new Set() } }
 }
 
 const whyNotFound = (id: string, scope: StopScope): string =>

@@ -13,6 +13,7 @@ import {
   searchLedgers,
   searchOutbox,
   searchQueues,
+  withUnread,
 } from './search.ts'
 import { isFinished, isShortNumber, type KeyClashTracker, shortPrefixIn, trackKeyClashes } from './short-prefix.ts'
 
@@ -92,7 +93,8 @@ export async function identifyEvent(
     return isRejected ? { status: 'ambiguous', text } : { status: 'resolved', id }
   }
 
-  if (query.prefix === text) throw new OutboxError('INVALID_SETTING', unknownPrefixText(text, options))
+  if (query.prefix === text)
+    throw new OutboxError('INVALID_SETTING', withUnread(unknownPrefixText(text, options), system))
   return { status: 'resolved', id: uuid ?? text }
 }
 

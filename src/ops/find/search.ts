@@ -18,7 +18,7 @@ import { mayScan, type ScanConsent, scanTable } from '../store/scan.ts'
 import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
-import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
+import { type CheckedSystem, hasLedger, knownWorkerShards, ledgers, type OutboxSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 
 /* Searches the tables and DLQs for events that cannot be looked up by key. */
@@ -32,7 +32,11 @@ export type SearchOptions = ProgressOptions &
     readonly scanLedgers?: boolean
   }
 
-export type Search = SearchOptions & { readonly unchecked: SkippedChecks }
+export type Search = SearchOptions & {
+  readonly unchecked: SkippedChecks
+  /** Collects the names of the ledgers that were not read completely. That is normal, so it is not in `unchecked`. */
+  readonly partlyRead?: Set<string>
+}
 
 const CONCURRENCY = 8
 
@@ -88,7 +92,7 @@ export type EventCandidate = { readonly id: string; readonly event?: Partial<Eve
 export async function searchLedgers(
   system: CheckedSystem,
   fits: (candidate: EventCandidate) => boolean,
-  { signal, scanLedgers, unchecked }: Search,
+  { signal, scanLedgers, unchecked, partlyRead }: Search,
 ): Promise<{ readonly found: readonly EventCandidate[]; readonly whole: boolean }> {
   const found = new Map<string, EventCandidate>()
   const visit = ({ id, event }: EventCandidate): void => {
@@ -99,11 +103,27 @@ export async function searchLedgers(
   for (const ledger of ledgers(system)) {
     const isWhole = await scanLedger(ledger, visit, { all: scanLedgers, signal })
     whole &&= isWhole
+    if (!isWhole && !signal?.aborted) partlyRead?.add(ledger.tableName)
     for (const list of ['dead', 'retrying'] as const)
       for await (const entry of openEntries(ledger, { list, signal }, isWhole ? new Set() : unchecked)) visit(entry)
   }
 
   return { found: [...found.values()], whole }
+}
+
+/** Says which ledgers a search has not read completely, and how to read them. Undefined if there are none. */
+export function partlyReadText({ partlyRead, scanLedgers }: Omit<Search, 'unchecked'>): string | undefined {
+  if (!partlyRead?.size) return undefined
+  const cure = scanLedgers ? '--scan needs dynamodb:Scan' : 'Add --scan'
+  return `Not all of ${[...partlyRead].join(', ')} was searched. ${cure} to read the whole ledger.`
+}
+
+/** Adds to the message for an unknown event what the search has not read. */
+export function withUnread(text: string, system: OutboxSystem, search: Omit<Search, 'unchecked'> = {}): string {
+  const unread = hasLedger(system)
+    ? partlyReadText(search)
+    : 'Not checked: the ledgers, because none is known (--consumer, --ledger-table).'
+  return unread === undefined ? text : `${text} ${unread}`
 }
 
 /** Searches the DLQs by receiving their messages, which hides the messages from other readers until the search ends. */

@@ -5,7 +5,7 @@ import type { RowNames } from '../../table/row.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
-import type { Search, SearchOptions } from '../find/search.ts'
+import { partlyReadText, type Search, type SearchOptions } from '../find/search.ts'
 import { shellQuote } from '../format.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
@@ -104,7 +104,9 @@ const CONCURRENCY = 8
  * Deletes the data of one event or a whole group, for a privacy request. It covers the outbox, the ledgers with their
  * stored dead letters and cursors, and the dead-letter queues. The selected events are completely deleted if the report
  * has neither `remains` nor `unchecked`. A group does not include the timers and scheduled events that a producer
- * wrote, so forget those one by one.
+ * wrote, so forget those one by one. With a key or a sequence number, also set `scanLedgers`. Otherwise, in a ledger
+ * above 1 MB, an earlier event with that name and its follow-up events, such as timers, can keep their data, and the
+ * report does not say so.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
  * a dead letter. But after 30 days, a key no longer finds a dead outbox row in a group, such as a worker's dead letter,
@@ -135,7 +137,10 @@ type TracedReport = {
   readonly unerased: ReadonlySet<string>
   /** Finds the destinations that `forget` cannot reach. */
   readonly trace: () => Promise<readonly UnreachableEvent[]>
-  /** Names the attributes that a message lost when its group was resumed, and unrelated DLQs with delayed messages. */
+  /**
+   * Names the ledgers that may have earlier events with the same key, the attributes that a message lost when its group
+   * was resumed, and unrelated DLQs with delayed messages.
+   */
   readonly warnings: readonly string[]
 }
 
@@ -185,7 +190,7 @@ export async function forgetAndTrace(
     report: buildReport(call, selection, erasure, { queuedFor, remains }),
     unerased: new Set(erasure.unerased.keys()),
     trace: () => traceUnreachable(call.system, recipients, events),
-    warnings: [...erasure.warnings],
+    warnings: [...reuseWarnings(call), ...erasure.warnings],
   }
 }
 
@@ -202,7 +207,7 @@ function checkCall(
   const system = checkSystem('forget', givenSystem)
   const act = historyEntry('forget', { by: options.by, reason: options.reason, at: system.clock.now() })
 
-  const search: Search = { ...options, unchecked: new Set() }
+  const search: Search = { ...options, unchecked: new Set(), partlyRead: new Set() }
   if (ledgers(system).length === 0) search.unchecked.add(NO_LEDGER)
   if (system.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
   return { system, ref, options, act, search, resumption }
@@ -247,6 +252,18 @@ async function selectEvents({ system, ref, options, search }: ForgetCall): Promi
     ...keptEffects.filter(hasData).map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
   ]
   return { events, notFound: named.filter((event) => !exists(event)), related, reused }
+}
+
+/**
+ * Warns that a key or sequence number may select more events than were found. That holds for every large ledger, so it
+ * is not in `unchecked`, which changes the exit code. An id is never reused, and `findGroup` reports its own limit.
+ */
+function reuseWarnings({ ref, search }: ForgetCall): readonly string[] {
+  const unread = partlyReadText(search)
+  if (unread === undefined || 'id' in ref || isGroup(ref)) return []
+  return [
+    `If an earlier event had this key or sequence number, its error messages and its effects, such as timers, may keep their data. ${unread}`,
+  ]
 }
 
 /** Whether a table or a DLQ has any trace of the event, if only that of an earlier `forget`. */
