@@ -19,7 +19,7 @@ function columnsOf(line: string): number {
 
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
 export function wrap(text: string, width: number): string {
-  return fillLines(escapeBidi(text).match(/\S+/g) ?? [], ' ', width)
+  return fillLines(text.match(/\S+/g)?.map(printable) ?? [], ' ', width)
 }
 
 /** Breaks a name into lines between any two characters, and keeps all of its spaces. */
@@ -103,11 +103,11 @@ function asFields(head: Row, row: Row): readonly Field[] {
   return head.map((name, n) => [name, row[n] || undefined])
 }
 
-/** A table row with a wrapped `text` below it. Each of the `notes` then begins a new line. `exact` comes last, without wrapping. */
+/** A table row with a wrapped `text` below it. A `note` begins a new line. `exact` comes last, without wrapping. */
 export type TextEntry = {
   readonly cells: Row
   readonly text: string
-  readonly notes?: readonly string[]
+  readonly note?: string
   readonly exact?: string
 }
 
@@ -131,8 +131,8 @@ export function renderEntries(head: Row, entries: readonly TextEntry[], width: n
     .join('')
 }
 
-function textOf({ text, notes = [], exact }: TextEntry, width: number): string {
-  return [...[text, ...notes].map((one) => wrap(one, width)), exact].filter(Boolean).join('\n')
+function textOf({ text, note = '', exact }: TextEntry, width: number): string {
+  return [wrap(text, width), wrap(note, width), exact].filter(Boolean).join('\n')
 }
 
 function renderUnframed(head: Row, entry: TextEntry, width: number): string {

@@ -39,8 +39,8 @@ export function lastOf(io: Io, flag: string, values: readonly string[] = []): st
 }
 
 /**
- * Returns a warning for each flag value that matched nothing. If the value contains a comma, the warning explains how
- * to pass several values.
+ * Returns a warning for each flag value that matched nothing. If a name contains a comma, the warning explains how to
+ * pass several names.
  */
 export function unmatchedHints(unmatched: Values, lists: MultiValueMode): readonly string[] {
   return Object.entries(unmatched).flatMap(([flag, values = []]) =>

@@ -1,18 +1,31 @@
 import { failureKind, kindWithLetterIds, maskValues } from './failure-kind.ts'
 import { printable } from './printable.ts'
 
+/** After the failure of a dead outbox row, `dead-letters` prints this, and then the row's destinations. */
+export const BEFORE_DESTINATIONS = ' (not accepted by '
+
 /** The white space between two words. Text that was copied from several lines of a table also has its borders there. */
 const GAP = /[\s│]+/g
 
 /**
  * Whether the filter `text` is a part of a failure reason or of its kind, either as it is stored or as the CLI prints
- * it. A gap at an end of the filter stands for the end of a word, so `order 1 ` does not match `order 17`. A filter
- * that is only a gap must match exactly, or an unset variable between two spaces would select every dead letter.
+ * it. A filter that is only a gap must match exactly, or it would select every dead letter.
+ *
+ * A single space at an end of a filter was typed to narrow it, so ` Error: ` finds only a cause, and not the start of
+ * each reason. A gap matches the start or end of a reason only in text that was clearly copied: it is the whole reason,
+ * or it has other gaps than single spaces.
  */
-export function matchesFailure(reason: string, text: string): boolean {
+export function matchesFailure(reason: string, text: string, isOutboxRow: boolean): boolean {
   const forms = [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)]
   if (forms.some((form) => form.includes(text))) return true
 
-  const words = text.replace(GAP, ' ')
-  return words !== ' ' && forms.some((form) => printable(` ${form} `.replace(GAP, ' ')).includes(words))
+  const spaced = text.replace(GAP, ' ')
+  const words = spaced.trim()
+  if (words === '') return false
+
+  return forms.some((form) => {
+    const printed = printable(form.replace(GAP, ' ').trim())
+    const isWhole = words === printed || (isOutboxRow && words.startsWith(printed + BEFORE_DESTINATIONS))
+    return isWhole || (spaced === text ? printed : ` ${printed} `).includes(spaced)
+  })
 }

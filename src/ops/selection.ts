@@ -66,7 +66,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   },
   failure: {
     rule: 'must be a part of the failure text',
-    fits: ({ reason = '' }, text) => matchesFailure(reason, text),
+    fits: ({ reason = '', where }, text) => matchesFailure(reason, text, where === 'row'),
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },

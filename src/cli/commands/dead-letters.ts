@@ -2,9 +2,11 @@ import type { Command } from 'commander'
 import { omitUndefined } from '../../base/members.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import type { Filter } from '../../ops/selection.ts'
+import { NO_LEDGER } from '../../ops/show/list-retries.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
@@ -73,8 +75,8 @@ function describeGroups({ groups, items }: DeadLetters): Block {
     const isShared = members.every((item) => item.reason === reason)
     return {
       cells: [String(amount), handler, formatTime(firstSince)],
-      text: isShared ? reason : failure,
-      notes: [isShared ? '' : `such as: ${reason}`, destinationsText(members)],
+      text: (isShared ? reason : failure) + destinationsText(members),
+      note: isShared ? '' : `such as: ${reason}`,
       exact: `example: ${shellQuote(example)}`,
     }
   })
@@ -86,8 +88,7 @@ function describeEach({ items }: DeadLetters): Block {
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
       cells: [shellQuote(item.id), formatTime(item.since), stateNameInListing(item)],
-      text: `${item.handler}: ${item.reason}`,
-      notes: [destinationsText([item])],
+      text: `${item.handler}: ${item.reason}${destinationsText([item])}`,
       exact: item.body === undefined ? deadLetterLabel(item) : dataLine(item),
     }))
   return entries(['event', 'since', 'state'], lines)
@@ -95,7 +96,7 @@ function describeEach({ items }: DeadLetters): Block {
 
 function destinationsText(items: DeadLetters['items']): string {
   const names = new Set(items.flatMap(({ notAcceptedBy = [] }) => notAcceptedBy))
-  return names.size === 0 ? '' : `(not accepted by ${[...names].join(', ')})`
+  return names.size === 0 ? '' : `${BEFORE_DESTINATIONS}${[...names].join(', ')})`
 }
 
 /**
@@ -124,7 +125,10 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
   const redriven = items.filter((item) => item.redriven).length
 
   const nothing = noMatchText(seen, cause)
-  const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
+  // Without a ledger, it still helps to know that the filter has left out dead outbox rows.
+  const hasOtherRows = seen > 0 && cause === undefined
+  const isPartial = hidden > 0 || aborted || unchecked?.some((what) => what !== NO_LEDGER || !hasOtherRows)
+  const none = isPartial ? 'Found no dead letters, but could not look everywhere.' : nothing
   const letters = pluralize(items.length - parked, 'dead letter')
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''

@@ -33,4 +33,10 @@ it('`dead-letters` and `show` name the destination that rejected an event, and t
   expect(await run('dead-letters', '--each')).toContain('relay: too large (not accepted by strict)')
   expect(await run('show', 'shop', 'k')).toMatch(/accepted by:? kafka failure:? too large not accepted by:? strict/)
   expect(JSON.parse(await run('dead-letters', '--each', '--json')).items).toMatchObject([{ reason: 'too large' }])
+
+  const planned = async (failure: string) => JSON.parse(await run('redrive', '--failure', failure, '--json')).planned
+  expect(await planned('too large (not accepted by strict)')).toBe(1)
+  expect(await planned(' too large (not  │\n│ accepted by strict) ')).toBe(1)
+  for (const other of ['too small (not accepted by strict)', ' (not accepted by strict)', 'too large (limit 256)'])
+    expect(await planned(other), other).toBe(0)
 })

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
@@ -80,7 +81,7 @@ async function openShop(failures: Record<string, (key: string) => unknown>, keys
     const { out } = await cli(command, '--failure', failure, '--reason', 'test', '--json')
     return JSON.parse(out).outcomes.map(({ handler, key }: Record<string, string>) => `${handler} ${key}`)
   }
-  return { ids, cli, selected }
+  return { ids, cli, selected, run: world.run }
 }
 
 const words = (text: string) => text.replace(/[\s│]+/g, ' ')
@@ -109,6 +110,21 @@ describe('`dead-letters`', () => {
 
     expect(await selected('Error: order # not found')).toHaveLength(6)
     expect(await selected('Error: order 17 not found')).toEqual(['shop/differs 17'])
+  })
+
+  it('begins a line for the reason of the oldest dead letter, and wraps it', async () => {
+    const keys = ['11', '12', '13', '14', '15', '16']
+    const { cli, ids, run } = await openShop(
+      { pay: (key) => throws(`order ${key} is ${'very '.repeat(20)}late`)() },
+      keys,
+    )
+    // Once it has failed again, the first event is the newest dead letter, but may still be listed first.
+    await cli('redrive', ids[0] ?? '', '--yes')
+    await run(1000)
+
+    const { out } = await cli('dead-letters')
+    expect(out).toMatch(/^│ such as: Error: order 12 is very/m)
+    expect(out).toContain(`example: ${ids[1]}`)
   })
 })
 
@@ -142,13 +158,16 @@ describe('--failure', () => {
     )
   })
 
-  it('still takes the forms that released versions have printed or stored', async () => {
+  it.each([
+    ['as a release has stored or grouped them', (form: string) => form],
+    ['as a release has printed them', words],
+  ])('takes reasons and kinds %s', async (_, print) => {
     const { cli, selected } = await openShop(FAILURES)
     const { items } = JSON.parse((await cli('dead-letters', '--each', '--json')).out)
     expect(items).toHaveLength(Object.keys(FAILURES).length)
     for (const { handler, reason } of items)
       for (const form of [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)])
-        for (const text of [form, words(form)]) expect(await selected(text), text).toContain(`${handler} k`)
+        expect(await selected(print(form)), form).toContain(`${handler} k`)
   })
 
   it('matches only white space or borders exactly', async () => {
@@ -157,11 +176,35 @@ describe('--failure', () => {
     expect(await selected('  ')).toEqual(['shop/two k'])
   })
 
-  it('keeps the end of a word that a space marks', async () => {
+  it('selects no more for a saved filter with a space at an end', async () => {
+    const { selected } = await openShop({
+      plain: throws('status 500'),
+      longer: throws('status 500 from cache'),
+      wrapped: () => Promise.reject(new TypeError('fetch failed', { cause: new Error('reset') })),
+    })
+    expect(await selected(' 500 ', 'discard')).toEqual(['shop/longer k'])
+    expect(await selected(' Error: ', 'discard')).toEqual(['shop/wrapped k'])
+  })
+
+  it('takes a gap at an end of copied text for the end of a word', async () => {
     const { selected } = await openShop({ pay: (key) => throws(`no order ${key}`)() }, ['1', '17', '21'])
-    expect(await selected('order 1 ')).toEqual(['shop/pay 1'])
-    expect(await selected(' 1')).toHaveLength(2)
+    for (const text of ['order 1\n', 'order 1    │', ' Error: no order 1 '])
+      expect(await selected(text), text).toEqual(['shop/pay 1'])
     expect(await selected('noorder')).toEqual([])
+  })
+
+  it('takes a reason with apostrophes through a shell, as the manual says', async () => {
+    const { selected } = await openShop(FAILURES)
+    for (const [typed, handler] of [
+      [String.raw`'undefined (reading '\''trim'\'')'`, 'variable'],
+      ["'give it `timeoutSeconds`, or raise the timeout'", 'timeout'],
+    ])
+      expect(await selected(String(execFileSync('sh', ['-c', `printf %s ${typed}`])))).toEqual([`shop/${handler} k`])
+  })
+
+  it("does not take a handler's words for the destinations of an outbox row", async () => {
+    const { selected } = await openShop({ one: throws('card'), two: throws('card (not accepted by the bank)') })
+    expect(await selected('Error: card (not accepted by the bank)')).toEqual(['shop/two k'])
   })
 
   it.each(['dead-letters', 'redrive', 'discard --reason test'])('gets no advice to split it in `%s`', async (line) => {
