@@ -11,6 +11,8 @@ export type WithSkippedChecks = {
   readonly unchecked?: readonly string[]
 }
 
+export const NO_OUTBOX = 'the outbox table: none is known (--outbox-table)'
+
 export function isDenied(error: unknown): boolean {
   return errorName(error).startsWith('AccessDenied')
 }

@@ -32,7 +32,7 @@ import { isRejected, notAcceptedBy } from '../wiring/rejections.ts'
 import { noteSkippedConsumers } from '../wiring/skipped-consumers.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
-import { noteMissingLedger } from './missing-ledger.ts'
+import { noteUnreadPlaces } from './unread-places.ts'
 
 export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
@@ -115,7 +115,7 @@ export async function listDeadLetters(system: OutboxSystem, given: DeadLetterOpt
     unchecked,
     onProgress: onEffects,
   })
-  noteMissingLedger(checked, select, unchecked)
+  noteUnreadPlaces(checked, select, unchecked)
   await noteSkippedConsumers(checked, select, unchecked)
 
   const wants = (item: DeadItem): boolean => {

@@ -37,9 +37,9 @@ import { discardRow } from './discard-row.ts'
 import { createDiscardCheck } from './discarded-under-new-name.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
 import type { ActionRun, LetterResult } from './letter-run.ts'
-import { noteMissingLedger } from './missing-ledger.ts'
 import { createParkedCounter } from './parked-followers.ts'
 import { createCallCheck } from './uncertain-calls.ts'
+import { noteUnreadPlaces } from './unread-places.ts'
 import { trackUnstoppedHandlers } from './unstopped-handlers.ts'
 
 export type RedriveOptions = ProgressOptions & {
@@ -262,7 +262,7 @@ export async function actOnSelection(
   }
   const reading = { ...omitUndefined({ signal }), unchecked, onProgress: onEffects }
   const select: ExpandedSelection = tree ? { ...typed, tree } : await readPastedSelection(system, typed, reading)
-  noteMissingLedger(system, select, unchecked)
+  noteUnreadPlaces(system, select, unchecked)
   await noteSkippedConsumers(system, select, unchecked)
 
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }

@@ -23,6 +23,7 @@ import { hidesHandlers, uncertaintyText } from '../wiring/uncertainty.ts'
 import { createTurnResetter, type TurnResetter } from './reset-turns.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 import { createStopCounter, type StopCounter } from './stop-summary.ts'
+import { noteUnreadPlaces } from './unread-places.ts'
 import { trackUnstoppedHandlers, type UnstoppedHandlers } from './unstopped-handlers.ts'
 
 /** Named after its flag of `discard`. `related` also stops the follow-up events, and `unfinished` leaves them alone. */
@@ -81,6 +82,8 @@ export async function beginStop(named: readonly FoundEvent[], request: StopReque
   const roots = new Set(named.map(({ id }) => id))
   const recipients = await readRecipients(system)
   const denied = deniedAmong(recipients)
+  const unchecked = new Set(denied.map(deniedText))
+  noteUnreadPlaces(system, omitUndefined({ handler }), unchecked)
 
   return {
     ...request,
@@ -91,7 +94,7 @@ export async function beginStop(named: readonly FoundEvent[], request: StopReque
     isSelected: ({ name }) => handler === undefined || selectsHandler(handler, name),
     counter: createStopCounter(roots),
     turns: createTurnResetter(),
-    unchecked: new Set(denied.map(deniedText)),
+    unchecked,
     unstopped: trackUnstoppedHandlers(),
     handled: new Set(),
     withoutHandler: new Set(),

@@ -14,7 +14,7 @@ import { resumeHolds } from '../stored-messages/holds.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { NO_OUTBOX, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { type EraseResult, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { eraseCopies } from './erase-copies.ts'
@@ -209,7 +209,7 @@ function checkCall(
 
   const search: Search = { ...options, unchecked: new Set(), partlyRead: new Set() }
   if (ledgers(system).length === 0) search.unchecked.add(NO_LEDGER)
-  if (system.outboxTable === undefined) search.unchecked.add('the outbox table: none is known (--outbox-table)')
+  if (system.outboxTable === undefined) search.unchecked.add(NO_OUTBOX)
   return { system, ref, options, act, search, resumption }
 }
 

@@ -1,5 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import {
+  CreateTableCommand,
   DeleteItemCommand,
   DescribeTableCommand,
   DynamoDBClient,
@@ -10,6 +11,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { NO_LEDGER } from '../../../src/ops/show/list-retries.ts'
+import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
+import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
@@ -88,10 +91,39 @@ describe('with --outbox-table but no consumer', () => {
 
   it.each(['--related', '--unfinished'])('`discard %s` says so too, and exits with 1', async (flag) => {
     const { id, onlyTable } = await openShop()
-    expect(await type(`discard ${id} ${flag} --reason test`, onlyTable)).toMatchObject({
-      code: EXIT.incomplete,
-      said: expect.stringMatching(/Not checked: .*--consumer/),
-    })
+    for (const ids of [id, [randomUUID(), randomUUID(), randomUUID()].join(' ')])
+      expect(await type(`discard ${ids} ${flag} --reason test`, onlyTable)).toMatchObject({
+        code: EXIT.incomplete,
+        said: expect.stringContaining(NOT_CHECKED),
+      })
+  })
+
+  it('a filter that matches no dead row still points to the others', async () => {
+    const { onlyTable, system, write, clock, skip, queue } = await openShop()
+    await write({ key: 'unrouted' })
+    skip(DAY)
+    const routes = [{ source: 'billing', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
+    await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
+
+    const { said } = await type('dead-letters --failure typo', onlyTable)
+    expect(said).toContain('Nothing matches, but 1 other event is dead')
+    expect(said).toContain(NOT_CHECKED)
+  })
+
+  it.each(['dead-letters', 'redrive'])('`%s` says if --handler names a place that is unknown', async (command) => {
+    const { where, onlyTable, system } = await openShop()
+    const withLedger = [...onlyTable, '--ledger-table', system.consumers[0]?.ledgerTable ?? '']
+    const onlyConsumer = where.slice(2)
+    for (const [handler, named, flag] of [
+      ['sqs', withLedger, '(--consumer)'],
+      ['relay', onlyConsumer, '(--outbox-table)'],
+      ['worker', onlyConsumer, '(--outbox-table)'],
+    ] as const) {
+      const line = `${command} --handler ${handler}`
+      expect(await type(line, named)).toMatchObject({ code: EXIT.ok, said: expect.stringContaining(flag) })
+      expect((await type(line, where)).said).not.toContain('Not checked')
+      expect((await type(`${command} --handler shop/pay`, named)).said).not.toContain('Not checked')
+    }
   })
 
   it('an event that only a ledger has is not just called unknown', async () => {
@@ -208,10 +240,19 @@ describe('on day 9, when the outbox row of an event has expired', () => {
 
   it('`forget` warns if it finds no event with the key, but not for an id or a group', async () => {
     const { type, first } = await openShop({ isLarge: true })
+    expect(warningsIn(await type('forget shop order/17'))).toBe(1)
     expect(warningsIn(await type('forget shop order/17 --json'))).toBe(1)
     expect(warningsIn(await type('forget shop order/17 --json --yes'))).toBe(1)
     expect(warningsIn(await type(`forget ${first}`))).toBe(0)
     expect(warningsIn(await type('forget shop --group customer-9 --yes'))).toBe(0)
+  })
+
+  it('`forget` names only the ledgers that it has not read completely', async () => {
+    const { type, ledger } = await openShop({ isLarge: true })
+    const small = engine.tableName('small')
+    await engine.client.send(new CreateTableCommand(createTableInput(small, LEDGER_TABLE)))
+    const { said } = await type(`forget shop order/17 --ledger-table ${small}`)
+    expect(said).toContain(`Not all of ${ledger.tableName} was searched.`)
   })
 
   it('`forget --scan` names the permission if IAM denies the scan, but not after Ctrl-C', async () => {
@@ -225,7 +266,10 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     expect(denied).toMatchObject({ code: EXIT.ok, said: expect.stringContaining('dynamodb:Scan') })
     expect(denied.said).not.toContain('Add --scan')
 
-    onScan = () => void interrupt.abort() ?? false
+    onScan = () => {
+      interrupt.abort()
+      return false
+    }
     const stopped = await type('forget shop order/17 --scan --yes', interrupt.signal)
     expect(stopped).toMatchObject({ code: EXIT.interrupted, said: expect.not.stringContaining('dynamodb:Scan') })
   })
