@@ -15,7 +15,7 @@ const GAP = /[\s│]+/g
  * each reason. A gap matches the start or end of a reason only in text that was clearly copied: it is the whole reason,
  * or it has other gaps than single spaces.
  */
-export function matchesFailure(reason: string, text: string, isOutboxRow: boolean): boolean {
+export function matchesFailure(reason: string, text: string, notAcceptedBy?: readonly string[]): boolean {
   const forms = [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)]
   if (forms.some((form) => form.includes(text))) return true
 
@@ -25,7 +25,16 @@ export function matchesFailure(reason: string, text: string, isOutboxRow: boolea
 
   return forms.some((form) => {
     const printed = printable(form.replace(GAP, ' ').trim())
-    const isWhole = words === printed || (isOutboxRow && words.startsWith(printed + BEFORE_DESTINATIONS))
+    const isWhole = words === printed || isWithDestinations(words, printed, notAcceptedBy)
     return isWhole || (spaced === text ? printed : ` ${printed} `).includes(spaced)
   })
+}
+
+/** Whether `words` are the failure, and then all of these destinations. The line of a whole kind can have more of them. */
+function isWithDestinations(words: string, failure: string, destinations: readonly string[] | undefined): boolean {
+  const start = failure + BEFORE_DESTINATIONS
+  if (destinations === undefined || !words.startsWith(start)) return false
+
+  const listed = `, ${words.slice(start.length).replace(/\)$/, '')}, `
+  return destinations.every((name) => listed.includes(`, ${name}, `))
 }

@@ -53,6 +53,7 @@ export type Selectable = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'g
   readonly handler?: string
   readonly handlers?: readonly string[]
   readonly reason?: string
+  readonly notAcceptedBy?: readonly string[]
 }
 
 type FilterRule = { readonly rule: string; readonly fits: (item: Selectable, value: string) => boolean }
@@ -66,7 +67,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   },
   failure: {
     rule: 'must be a part of the failure text',
-    fits: ({ reason = '', where }, text) => matchesFailure(reason, text, where === 'row'),
+    fits: ({ reason = '', notAcceptedBy }, text) => matchesFailure(reason, text, notAcceptedBy),
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },

@@ -6,7 +6,6 @@ import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import type { Filter } from '../../ops/selection.ts'
-import { NO_LEDGER } from '../../ops/show/list-retries.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
@@ -125,10 +124,11 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
   const redriven = items.filter((item) => item.redriven).length
 
   const nothing = noMatchText(seen, cause)
-  // Without a ledger, it still helps to know that the filter has left out dead outbox rows.
-  const hasOtherRows = seen > 0 && cause === undefined
-  const isPartial = hidden > 0 || aborted || unchecked?.some((what) => what !== NO_LEDGER || !hasOtherRows)
-  const none = isPartial ? 'Found no dead letters, but could not look everywhere.' : nothing
+  const partial = [
+    'Found no dead letters, but could not look everywhere.',
+    seen > 0 && cause === undefined && `The selection has left out ${pluralize(seen, 'event')}. ${SEE_ALL}`,
+  ]
+  const none = hidden > 0 || unchecked || aborted ? partial : nothing
   const letters = pluralize(items.length - parked, 'dead letter')
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''

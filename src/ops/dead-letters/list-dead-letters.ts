@@ -15,7 +15,6 @@ import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../selection.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
-import { readRoutes } from '../store/dynamo-routes.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
@@ -28,7 +27,7 @@ import {
 } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
-import { isRejected, notAcceptedBy } from '../wiring/rejections.ts'
+import { createRejectionLookup } from '../wiring/rejections.ts'
 import { noteSkippedConsumers } from '../wiring/skipped-consumers.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
@@ -124,10 +123,8 @@ export async function listDeadLetters(system: OutboxSystem, given: DeadLetterOpt
     return isSelected(select, item)
   }
 
-  let routes: ReturnType<typeof readRoutes> | undefined
   const listing: ListContext = {
-    // The routes only add names to the list, so a failure to read them is ignored.
-    routes: () => (routes ??= readRoutes(checked).catch(() => undefined)),
+    notAcceptedBy: createRejectionLookup(checked),
     system: selectsRowsOnly(select) ? { ...checked, consumers: [], ledgerTables: [] } : checked,
     select,
     wants,
@@ -156,8 +153,7 @@ type ListContext = {
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: SkippedChecks
-  /** Reads the routes when they are first needed. */
-  readonly routes: () => ReturnType<typeof readRoutes>
+  readonly notAcceptedBy: ReturnType<typeof createRejectionLookup>
   /** Maps each listed item to a function that fetches its body. Undefined unless the caller set the `data` option. */
   readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
 }
@@ -187,8 +183,7 @@ async function withBodies(
 
 async function itemOfRow(listing: ListContext, row: RowSummary): Promise<DeadItem> {
   const named = await identifyDeadRow(listing, row)
-  const routes = isRejected(row) ? await listing.routes() : undefined
-  const item = { ...named.item, ...omitUndefined({ notAcceptedBy: notAcceptedBy(row, routes) }) }
+  const item = { ...named.item, ...omitUndefined({ notAcceptedBy: await listing.notAcceptedBy(row) }) }
   listing.bodies?.set(item, async () => (await readRow(listing.system, row))?.body)
   return item
 }

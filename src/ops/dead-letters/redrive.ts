@@ -29,6 +29,7 @@ import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
+import { createRejectionLookup } from '../wiring/rejections.ts'
 import { noteSkippedConsumers } from '../wiring/skipped-consumers.ts'
 import { actOnLetters, type RunTotals } from './act-on-letters.ts'
 import { checkNewName } from './check-new-name.ts'
@@ -371,10 +372,13 @@ async function actOnRows(
   const change = async (row: RowSummary): Promise<RowChange> =>
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
+  // A pasted failure can end with the row's destinations.
+  const notAcceptedBy = select.failure === undefined ? undefined : createRejectionLookup(system)
 
   const doRow = async (row: RowSummary): Promise<void> => {
     if (signal?.aborted) return
-    const { item, isShared } = await identifyDeadRow({ system, select, unchecked }, row)
+    const { item: named, isShared } = await identifyDeadRow({ system, select, unchecked }, row)
+    const item = { ...named, ...omitUndefined({ notAcceptedBy: await notAcceptedBy?.(row) }) }
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
 

@@ -1,6 +1,8 @@
 import { MALFORMED, NO_ROUTE } from '../../base/stored-texts.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { RowSummary } from '../row-summary.ts'
+import { readRoutes } from '../store/dynamo-routes.ts'
+import type { CheckedSystem } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
 import { matchingRoutes } from './unrouted.ts'
 
@@ -18,4 +20,16 @@ export function notAcceptedBy(row: RowSummary, routes: readonly RouteOutline[] =
   if (!isRejected(row)) return undefined
   const names = new Set(matchingRoutes(row, routes).flatMap(({ to }) => to.map(({ name }) => name)))
   return undefinedIfEmpty([...names].filter((name) => !row.accepted.includes(name)))
+}
+
+/** Returns a form of {@link notAcceptedBy} that reads the routes once, when a row needs them. If that fails, they are unknown. */
+export function createRejectionLookup(
+  system: CheckedSystem,
+): (row: RowSummary) => Promise<readonly string[] | undefined> {
+  let routes: ReturnType<typeof readRoutes> | undefined
+  return async (row) => {
+    if (!isRejected(row)) return undefined
+    routes ??= readRoutes(system).catch(() => undefined)
+    return notAcceptedBy(row, await routes)
+  }
 }

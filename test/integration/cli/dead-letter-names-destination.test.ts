@@ -33,10 +33,34 @@ it('`dead-letters` and `show` name the destination that rejected an event, and t
   expect(await run('dead-letters', '--each')).toContain('relay: too large (not accepted by strict)')
   expect(await run('show', 'shop', 'k')).toMatch(/accepted by:? kafka failure:? too large not accepted by:? strict/)
   expect(JSON.parse(await run('dead-letters', '--each', '--json')).items).toMatchObject([{ reason: 'too large' }])
+})
 
-  const planned = async (failure: string) => JSON.parse(await run('redrive', '--failure', failure, '--json')).planned
-  expect(await planned('too large (not accepted by strict)')).toBe(1)
-  expect(await planned(' too large (not  │\n│ accepted by strict) ')).toBe(1)
-  for (const other of ['too small (not accepted by strict)', ' (not accepted by strict)', 'too large (limit 256)'])
-    expect(await planned(other), other).toBe(0)
+it('a failure that is pasted with its destinations selects only the rows of those', async () => {
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  const { dynamo: client, outboxTable: tableName } = world.system
+  const reasons = { a: 'too large', ab: 'too large', c: 'invalid' }
+  const routes = Object.entries(reasons).map(([name, reason]) => ({
+    type: name,
+    to: createPublisher({ name, send: async () => ({ status: 'refused', reason }) }),
+  }))
+  for (const type of Object.keys(reasons)) await world.write({ type, key: type })
+  world.skip(3 * MINUTE)
+  await createSweeper({ client, tableName, routes, clock: world.clock })()
+
+  const run = async (...args: string[]) => (await runCommand([...args, ...world.where])).out
+  const [printed = ''] = /too large \(not accepted by (a, ab|ab, a)\)/.exec(await run('dead-letters')) ?? []
+  for (const [failure, keys] of [
+    [printed, 'a,ab'],
+    ['too large (not accepted by a)', 'a'],
+    [' too large (not  │\n│ accepted by ab) ', 'ab'],
+    ['too large (not accepted by c)', ''],
+    ['not too large (not accepted by a)', ''],
+    [' (not accepted by a)', ''],
+    ['too large (limit 256)', ''],
+  ] as const)
+    for (const command of ['dead-letters --each', 'redrive', 'discard --reason test']) {
+      const { items, outcomes = items } = JSON.parse(await run(...command.split(' '), '--failure', failure, '--json'))
+      expect(String(outcomes.map(({ key }: { key: string }) => key).sort()), `${command} ${failure}`).toBe(keys)
+    }
+  expect(await run('redrive', '--failure', printed)).not.toContain('Nothing matches')
 })

@@ -190,6 +190,7 @@ describe('--failure', () => {
     const { selected } = await openShop({ pay: (key) => throws(`no order ${key}`)() }, ['1', '17', '21'])
     for (const text of ['order 1\n', 'order 1    │', ' Error: no order 1 '])
       expect(await selected(text), text).toEqual(['shop/pay 1'])
+    expect(await selected('│ Error: no order')).toHaveLength(3)
     expect(await selected('noorder')).toEqual([])
   })
 

@@ -99,15 +99,19 @@ describe('with --outbox-table but no consumer', () => {
   })
 
   it('a filter that matches no dead row still points to the others', async () => {
-    const { onlyTable, system, write, clock, skip, queue } = await openShop()
+    const { id, onlyTable, system, write, clock, skip, queue } = await openShop()
     await write({ key: 'unrouted' })
     skip(DAY)
     const routes = [{ source: 'billing', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
     await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
 
     const { said } = await type('dead-letters --failure typo', onlyTable)
-    expect(said).toContain('Nothing matches, but 1 other event is dead')
+    expect(said).toContain('could not look everywhere. The selection has left out 1 event.')
     expect(said).toContain(NOT_CHECKED)
+    expect((await type(`dead-letters --cause ${id}`, onlyTable)).said).not.toContain('left out')
+    expect((await type(`discard ${id} --related --handler worker --reason test`, onlyTable)).said).not.toContain(
+      NOT_CHECKED,
+    )
   })
 
   it.each(['dead-letters', 'redrive'])('`%s` says if --handler names a place that is unknown', async (command) => {
@@ -117,11 +121,13 @@ describe('with --outbox-table but no consumer', () => {
     for (const [handler, named, flag] of [
       ['sqs', withLedger, '(--consumer)'],
       ['relay', onlyConsumer, '(--outbox-table)'],
+      ['relay --handler shop/pay', onlyConsumer, '(--outbox-table)'],
       ['worker', onlyConsumer, '(--outbox-table)'],
     ] as const) {
       const line = `${command} --handler ${handler}`
-      expect(await type(line, named)).toMatchObject({ code: EXIT.ok, said: expect.stringContaining(flag) })
-      expect((await type(line, where)).said).not.toContain('Not checked')
+      const { code, said } = await type(line, where)
+      expect(await type(line, named)).toMatchObject({ code, said: expect.stringContaining(flag) })
+      expect(said).not.toContain('Not checked')
       expect((await type(`${command} --handler shop/pay`, named)).said).not.toContain('Not checked')
     }
   })
