@@ -33,8 +33,8 @@ export function matchesFailure(reason: string, text: string, notAcceptedBy?: rea
 /** Whether `words` are the failure, and then all of these destinations. The line of a whole kind can have more of them. */
 function isWithDestinations(words: string, failure: string, destinations: readonly string[] | undefined): boolean {
   const start = failure + BEFORE_DESTINATIONS
-  if (destinations === undefined || !words.startsWith(start)) return false
+  if (destinations === undefined || !words.startsWith(start) || !words.endsWith(')')) return false
 
-  const listed = `, ${words.slice(start.length).replace(/\)$/, '')}, `
-  return destinations.every((name) => listed.includes(`, ${name}, `))
+  const names = words.slice(start.length, -1)
+  return !names.includes(BEFORE_DESTINATIONS) && destinations.every((name) => `, ${names}, `.includes(`, ${name}, `))
 }

@@ -1,9 +1,12 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { discard } from '../../../src/ops/index.ts'
 import { createPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { MINUTE } from '../../support/durations.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { through } from '../../support/faults/through.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
@@ -43,17 +46,21 @@ it('a failure that is pasted with its destinations selects only the rows of thos
     type: name,
     to: createPublisher({ name, send: async () => ({ status: 'refused', reason }) }),
   }))
-  for (const type of Object.keys(reasons)) await world.write({ type, key: type })
+  routes.push(...routes.slice(0, 2).map((route) => ({ ...route, type: 'both' })))
+  for (const type of [...Object.keys(reasons), 'both']) await world.write({ type, key: type })
   world.skip(3 * MINUTE)
   await createSweeper({ client, tableName, routes, clock: world.clock })()
 
   const run = async (...args: string[]) => (await runCommand([...args, ...world.where])).out
   const [printed = ''] = /too large \(not accepted by (a, ab|ab, a)\)/.exec(await run('dead-letters')) ?? []
   for (const [failure, keys] of [
-    [printed, 'a,ab'],
+    [printed, 'a,ab,both'],
     ['too large (not accepted by a)', 'a'],
     [' too large (not  │\n│ accepted by ab) ', 'ab'],
     ['too large (not accepted by c)', ''],
+    ['too small (not accepted by a)', ''],
+    ['too large (not accepted by ab', ''],
+    ['too large (not accepted by c), invalid (not accepted by c, a)', ''],
     ['not too large (not accepted by a)', ''],
     [' (not accepted by a)', ''],
     ['too large (limit 256)', ''],
@@ -63,4 +70,13 @@ it('a failure that is pasted with its destinations selects only the rows of thos
       expect(String(outcomes.map(({ key }: { key: string }) => key).sort()), `${command} ${failure}`).toBe(keys)
     }
   expect(await run('redrive', '--failure', printed)).not.toContain('Nothing matches')
+
+  for (const name of ['AccessDeniedException', 'InternalServerError']) {
+    const dynamo = through(client, (request, send) =>
+      JSON.stringify(request.input).includes('"H#') ? Promise.reject(awsError(name)) : send(),
+    )
+    const plan = (failure: string) =>
+      discard({ ...world.system, dynamo }, { select: { failure }, by: 'ann', reason: 'test', dryRun: true })
+    expect([(await plan(printed)).planned, (await plan('too large')).planned], name).toEqual([0, 3])
+  }
 })

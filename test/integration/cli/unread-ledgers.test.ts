@@ -72,7 +72,7 @@ describe('with --outbox-table but no consumer', () => {
     const line = command.replace('ID', id)
     const ran = await type(line, onlyTable)
     expect(ran).toMatchObject({ code, said: expect.stringContaining(NOT_CHECKED) })
-    expect(ran.said).not.toMatch(/No dead letters|may be handled/)
+    expect(ran.said).not.toMatch(/No dead letters|may be handled|left out/)
     expect(JSON.parse((await type(`${line} --json`, onlyTable)).out).unchecked).toEqual([NO_LEDGER])
 
     const ledger = ['--ledger-table', system.consumers[0]?.ledgerTable ?? '']
