@@ -58,6 +58,7 @@ it('a failure that is pasted with its destinations selects only the rows of thos
     ['too large (not accepted by a)', 'a'],
     [' too large (not  │\n│ accepted by ab) ', 'ab'],
     ['too large (not accepted by c)', ''],
+    ['too large (not accepted by ba)', ''],
     ['too small (not accepted by a)', ''],
     ['too large (not accepted by ab', ''],
     ['too large (not accepted by c), invalid (not accepted by c, a)', ''],
