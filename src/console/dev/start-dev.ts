@@ -184,7 +184,8 @@ function appEnvironment(consumers: readonly DevConsumer[]): Record<string, strin
     ({ resources: { name, ledgerTable, queueUrl, deadLetterQueueUrl } }) =>
       `${name}=${ledgerTable},${queueUrl},${deadLetterQueueUrl}`,
   )
-  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' ') }
+  // In its default strict mode, Turborepo 2 removes these variables, and the app would use the user's own AWS account.
+  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' '), TURBO_ENV_MODE: 'loose' }
 }
 
 function consoleOf(

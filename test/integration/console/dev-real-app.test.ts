@@ -74,6 +74,35 @@ it('`dev` runs an app that uses worker threads, child processes, its own SQS que
   expect(err.replace(/\s+/g, ' ')).toContain('dummy credentials that replace those of your shell and env files')
 })
 
+const MODE_FILES = {
+  'strict.env': 'TURBO_ENV_MODE=strict\n',
+  'ship.mjs': `import { createConsumer, on } from '${source('consumer/index.ts')}'
+    const ship = on('order.placed', 'ship', () => console.log('handler:', process.env.TURBO_ENV_MODE, process.env.AWS_ACCESS_KEY_ID))
+    export const handler = createConsumer({ name: 'shipping', handlers: [ship] })`,
+  'app.mjs': `import { createOutbox } from '${source('index.ts')}'
+    console.log('app:', process.env.TURBO_ENV_MODE, process.env.AWS_ACCESS_KEY_ID)
+    await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 1 }] })`,
+}
+
+it.each([
+  ['no mode is set', undefined, [], undefined],
+  ['the shell says strict', 'strict', [], 'strict'],
+  ['an env file says strict', undefined, ['--env-file', 'strict.env'], 'strict'],
+])("`dev` sets Turborepo's loose mode for the app, but not for the handlers, if %s", async (_, shell, flags, own) => {
+  const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
+  for (const [name, text] of Object.entries(MODE_FILES)) await writeFile(join(cwd, name), text)
+  const argv = [source('cli/bin.ts'), 'dev', 'ship.mjs', '--port', '0', ...flags, '--', process.execPath, 'app.mjs']
+  const dev = spawn(process.execPath, argv, { cwd, env: { ...process.env, TURBO_ENV_MODE: shell } })
+  const ended = once(dev, 'exit')
+  onTestFinished(async () => void (dev.kill() && (await ended)))
+  let out = ''
+  for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (text) => (out += text))
+
+  await waitFor(() => /^handler: .*\n/m.test(out), { timeoutMs: 100_000, describe: () => out })
+  expect(out).toContain(`handler: ${own} local\n`)
+  expect(out).toContain('app: loose local\n')
+})
+
 /** Starts `dev`, and waits for the console's URL. */
 async function startPlain(DYNAMODB_ENDPOINT: string) {
   const argv = [source('cli/bin.ts'), 'dev', source('base/pool.ts'), '--port', '0', '--table', 'shop=pk']
