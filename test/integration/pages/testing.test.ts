@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { DAY } from '../../support/durations.ts'
 import { describeTestsOf, openPage, repeat } from './open-page.ts'
 
 const PAGE = 'docs/guides/testing.md'
@@ -37,4 +39,20 @@ it('the sample app writes one event for a repeated order', async () => {
   const { placeOrder } = await open('shop.ts')
   await repeat(() => placeOrder('o-1'))
   expect(await aws.events()).toHaveLength(1)
+})
+
+it.each([
+  { days: 8, group: undefined },
+  { days: 31, group: 'ann' },
+])('a key is still a duplicate after `advanceTime` by $days days, with the group $group', async ({ days, group }) => {
+  const { aws } = await openPage(PAGE)
+  await aws.deliverTo({ name: 'bank', handlers: [on('deposited', 'note', () => {})] })
+  const outbox = createOutbox()
+  const deposit = () => outbox.transact({ events: [{ source: 'bank', type: 'deposited', key: 'r-1', group, data: 1 }] })
+  expect(await deposit()).toMatchObject({ duplicate: false })
+  await aws.idle()
+
+  await aws.advanceTime(days * DAY)
+
+  expect(await deposit()).toMatchObject({ duplicate: true })
 })
