@@ -1,8 +1,10 @@
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { PRICES } from '../../lab/bench/bill.ts'
 import { perMonth } from '../../lab/bench/simulated/dollars.ts'
 import { wiringOf } from '../../lab/bench/simulated/wiring.ts'
 import { resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
+import { readSection } from '../../support/project/pages.ts'
 
 const IDLE = { metrics: false, alarms: false, dashboard: false } as const
 
@@ -29,6 +31,18 @@ it('an idle outbox without metrics, alarms and dashboard costs $1.31 a month, in
   expect(idle.parts).toMatchObject({ dashboard: 0, metrics: 0, alarms: 0 })
   expect(idle.total).toBeCloseTo(1.31, 1)
   expect(usual.total).toBeCloseTo(6.11, 1)
+})
+
+it('the manual has the price of `causes: true`, for the outbox and for each consumer', async () => {
+  const metricsOf = (props: object, consumer?: object) => wiringOf(stage(props, consumer).toJSON()['Resources']).alarms
+  const causes = { alarms: { causes: true } }
+  const consumer = metricsOf({}, causes) - metricsOf({})
+  const outbox = metricsOf(causes) - metricsOf({}, causes)
+  const usd = (metrics: number) => (metrics * PRICES.alarmMonth).toFixed(2)
+
+  expect(await readSection('docs/reference/performance.md#what-an-idle-outbox-costs')).toContain(
+    `${outbox} more metrics for the outbox, and ${consumer} for each consumer | ${usd(outbox)}, and ${usd(consumer)} for each consumer |`,
+  )
 })
 
 it("`metrics: false` disables the outbox's metrics, but keeps those that a consumer's alarms need", () => {

@@ -71,6 +71,17 @@ it('the production stack retains its data, verifies it, and alerts an on-call te
   for (const id of withData.filter((one) => one.startsWith('Outbox'))) expect(JSON.stringify(policies)).toContain(id)
 })
 
+it("the production stack notifies its topic of errors in each consumer's function", async () => {
+  const alarms = resourcesOf(await synthesizeShop(PAGE), 'AWS::CloudWatch::Alarm')
+
+  for (const [consumer, handler] of Object.entries({ Shipping: 'ShipOrder', Mail: 'SendMail' })) {
+    const alarm = alarms[`Outbox${consumer}AlarmsHandlerErrors`]
+    expect(alarm, `HandlerErrors of ${consumer}`).toBeDefined()
+    expect(JSON.stringify(alarm?.Properties['Metrics'])).toContain(handler)
+    expect(textOf(alarm?.Properties['AlarmActions'])).toBe('Alarms')
+  }
+})
+
 it('production stacks with different names or Regions put policies of different names on the on-call role', async () => {
   vi.stubEnv('CDK_DEFAULT_REGION', 'eu-west-1')
   const templates = [

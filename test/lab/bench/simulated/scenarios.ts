@@ -117,6 +117,10 @@ export const measureScenarios: Part = async (say) => {
   for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
   const unwatched = await perMonth({ wiring: readWiring({ metrics: false, alarms: false, dashboard: false }) }, 0)
   add('usdIdleStageMonth', '  without metrics, alarms and dashboard', unwatched.total, { atMost: 1.35 })
+  const causes = readWiring({ alarms: { causes: true } }).alarms - ours.wiring.alarms
+  add('usdCauseAlarmsMonth', 'dollars that `causes: true` adds to a month', causes * PRICES.alarmMonth, {
+    atMost: 1.55,
+  })
   const timed = await perMonth(ours, 1)
   // Any event at all makes the relay report `Sent` and `Relayed`.
   const traffic = 2 * PRICES.metricMonth
