@@ -2,6 +2,7 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isClaimed, stateOf } from '../../ledger/format/state.ts'
 import { listOpen } from '../../ledger/operations/list-open.ts'
+import { listPauses } from '../../ledger/pauses/dynamo-pauses.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { isOfRunHandler } from './run-handler.ts'
 
@@ -17,6 +18,19 @@ export async function describeFailingHandlers(table: LedgerTable, retryAdvice?: 
   const lines = rows.map(describeRow)
   return retryAdvice === undefined || rows.every(runsWithoutFailure) ? lines : [...lines, retryAdvice]
 }
+
+/** Describes each pause. The events that wait for it have no ledger row, so `describeFailingHandlers` misses them. */
+export async function describePauses(table: LedgerTable): Promise<readonly string[]> {
+  const pauses = (await listPauses(table)).filter(({ name }) => !isOfRunHandler(name))
+  const lines = pauses.map(({ name, operator }) => {
+    const who = name.includes('/') ? `The handler ${name}` : `The consumer ${name}`
+    return operator === undefined ? `${who} has paused itself with retryLater` : `${who} is paused by ${operator.by}`
+  })
+  return lines.length === 0 ? [] : [...lines, END_THE_PAUSE]
+}
+
+const END_THE_PAUSE =
+  'To end a pause, call resume of dynamodb-outbox/ops. Then call aws.advanceTime(ms), because its events wait for their next delivery.'
 
 const runsWithoutFailure = (row: LedgerRow): boolean => isClaimed(row) && !row.errors?.length
 

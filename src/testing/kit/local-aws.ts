@@ -25,7 +25,7 @@ import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptio
 import { type SqsServer, startSqsServer } from '../sqs/sqs-server.ts'
 import { type Source, type WaitOptions, waitUntilIdle } from '../wait.ts'
 import { repeatHandlersOf } from './always-retry.ts'
-import { describeFailingHandlers } from './failing-handlers.ts'
+import { describeFailingHandlers, describePauses } from './failing-handlers.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { describeOtherRegions } from './other-regions.ts'
 import { createProgress } from './progress.ts'
@@ -94,7 +94,7 @@ export type LocalAws = AsyncDisposable &
      * function is running. If you called `startRelay`, it also waits until no outbox row is pending. It does not wait
      * for the next run of a scheduled function, such as the sweeper.
      *
-     * On timeout, throws `TIMED_OUT` with a message that lists the remaining work and the errors of failing handlers.
+     * On timeout, throws `TIMED_OUT` with a message that lists the remaining work, pauses and handlers' errors.
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
@@ -248,6 +248,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const explain = async (retryAdvice?: string): Promise<readonly string[]> => [
     // A failed scan must not hide the other reasons.
     ...(await describeOtherRegions(connection, relay).catch(() => [])),
+    ...(await describePauses(ledger).catch(() => [])),
     ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
   ]
 

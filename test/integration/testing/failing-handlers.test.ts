@@ -1,7 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { createConsumer, on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { pause, resume } from '../../../src/ops/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
 it("the timeout error of the test kit's `aws.idle()` shows the failing handler and its stack trace", async () => {
@@ -34,4 +36,62 @@ it('the timeout error of `aws.idle()` explains that the `speed` option does not 
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
   await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
   await expect(aws.idle({ timeoutMs: 1 })).rejects.toThrow(/^Still waiting .*\nspeed does not apply .*$/)
+})
+
+async function openShop(handle: () => void) {
+  const aws = await startLocalAws()
+  onTestFinished(() => aws.stop())
+  await aws.deliverTo({ name: 'shop', handlers: [on('order.placed', 'ship', handle)], logger: silent })
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  /** Writes an event, and returns the error of `idle` once the consumer has put it off. */
+  const writeAndWait = async (): Promise<string> => {
+    await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+    await aws.advanceTime(0)
+    return aws.idle({ timeoutMs: 1 }).then(() => expect.fail('nothing waits'), String)
+  }
+  return { aws, writeAndWait }
+}
+
+it.each(['shop/ship', 'shop'])(
+  'the timeout error of `aws.idle()` names a pause of %s, and how to end it',
+  async (name) => {
+    const ship = vi.fn()
+    const { aws, writeAndWait } = await openShop(ship)
+    await pause(aws.system(), { name, by: 'ann' })
+
+    expect(await writeAndWait()).toMatch(
+      new RegExp(
+        `hidden\\)\\.\\nThe ${name === 'shop' ? 'consumer' : 'handler'} ${name} is paused by ann\\n.*call resume.*aws\\.advanceTime`,
+      ),
+    )
+    expect(ship).not.toHaveBeenCalled()
+
+    await resume(aws.system(), { name })
+    await aws.advanceTime(10 * MINUTE)
+    await aws.idle()
+    expect(ship).toHaveBeenCalledOnce()
+  },
+)
+
+it('the timeout error of `aws.idle()` names a pause that the handler has set itself', async () => {
+  const { writeAndWait } = await openShop(() => {
+    throw retryLater({ seconds: 3600, all: true, reason: 'down' })
+  })
+  expect(await writeAndWait()).toMatch(/shop\/ship has paused itself with retryLater.*lets event .* down/s)
+})
+
+it('the timeout error of `aws.idle()` names no pause that has ended, or that belongs to `runHandler`', async () => {
+  const down = () => Promise.reject(retryLater({ seconds: 7200, all: true }))
+  const { aws, writeAndWait } = await openShop(() => {
+    throw retryLater({ seconds: 3600 })
+  })
+  await expect(aws.runHandler(on('order.placed', 'once', down), { data: {} })).rejects.toThrow()
+  await pause(aws.system(), { name: 'shop', by: 'ann' })
+  await resume(aws.system(), { name: 'shop' })
+  await pause(aws.system(), { name: 'shop/ship', by: 'ann', until: aws.clock.now() + MINUTE })
+  await aws.advanceTime(HOUR)
+
+  const message = await writeAndWait()
+  expect(message).toContain('lets event')
+  expect(message).not.toContain('pause')
 })
