@@ -143,7 +143,7 @@ function addReads(
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => omitUndefined({ after: c.req.query('after') })
-  answer('status', () => readHealth(checked, dev, runs.losses(), about.options))
+  answer('status', () => readHealth(checked, dev, runs.losses(), about.options, findFunction))
   answer('map', () =>
     dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
   )

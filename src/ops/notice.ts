@@ -1,5 +1,17 @@
 import { fullCommand } from './command-line.ts'
 
+/** Set on a text that says to read the log of a consumer's function. */
+export type LogHint = {
+  readonly logOf?: { readonly queueUrl: string } | { readonly handler: string }
+  /** The command of the AWS CLI that prints the log, if the function is known. */
+  readonly shell?: string | undefined
+}
+
+/** Returns the text with the command for its log, as public results have it. */
+export function textWithLog({ text, shell }: LogHint & { readonly text: string }): string {
+  return shell === undefined ? text : `${text.replace(/\.$/, '')}: ${shell}`
+}
+
 /** A message for the operator. Code should branch on `kind`, and never parse `text`. */
 export type Notice<Kind extends string = string> = {
   readonly kind: Kind
@@ -47,4 +59,4 @@ export type Concern = {
  * A problem that `status` reports, with an internal `about` field. The console uses that field to group problems by
  * root cause. Public results omit it.
  */
-export type InternalConcern = Concern & { readonly about?: 'workers' | 'verifier' }
+export type InternalConcern = Concern & LogHint & { readonly about?: 'workers' | 'verifier' }

@@ -134,6 +134,10 @@ function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block
     `This fixes ${fixable} of them, and changes nothing else:`,
     commandBlock('doctor --fix --yes'),
   ]
-  const seeEvents = ['To see whether events are being handled, run:', commandBlock('status')]
+  const seeEvents = [
+    '`doctor` does not run your code. If a function does not start, read its log for the error.',
+    'To see whether events are being handled, run:',
+    commandBlock('status'),
+  ]
   return [sentences.filter(Boolean).join(' '), problems === 0 && seeEvents, fixable > 0 && fixAll]
 }

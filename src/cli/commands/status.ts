@@ -3,13 +3,14 @@ import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { formatDuration, formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
-import type { Notice } from '../../ops/notice.ts'
+import type { LogHint, Notice } from '../../ops/notice.ts'
 import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
 import { isDanger, isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
 import { type QueueDepth, queueName } from '../../ops/store/sqs-queues.ts'
 import { systemCommand } from '../command.ts'
+import { functionsOf } from '../function-address.ts'
 import { type Io, usageError } from '../io.ts'
 import {
   type Block,
@@ -22,6 +23,7 @@ import {
   printReport,
   type Report,
   table,
+  verbatim,
 } from '../report.ts'
 
 export function statusCommand(io: Io): Command {
@@ -32,9 +34,10 @@ export function statusCommand(io: Io): Command {
       examples: ['status', 'status --watch', 'status --json'],
     },
     io,
-    async ({ system, systemFlags, options }) => {
+    async (found) => {
+      const { system, systemFlags, options } = found
       const read = async (): Promise<Report> => {
-        const all = await readInternalStatus(system)
+        const all = await readInternalStatus(system, functionsOf(found))
         // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
         const concerns = all.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
         const status = { ...all, concerns }
@@ -60,7 +63,7 @@ function interval(given: string | true): number {
   throw usageError('--watch must be a number of seconds, at least 1.')
 }
 
-type Warning = Pick<Notice, 'text' | 'command'>
+type Warning = Pick<Notice, 'text' | 'command'> & LogHint
 
 export function describeStatus(status: InternalStatus, outboxTable: string | undefined): Block {
   const notes = status.notes.filter((note) => !note.isGuess && !isDanger(note))
@@ -70,9 +73,10 @@ export function describeStatus(status: InternalStatus, outboxTable: string | und
   ]
 
   const next = problems.find(({ command }) => command !== undefined)?.command
-  const describe = ({ text, command }: Warning, n: number): Block => {
+  const describe = ({ text, command, shell }: Warning, n: number): Block => {
     const comesLater = command === next || command === problems[n + 1]?.command
-    return [`! ${text}`, command !== undefined && !comesLater && commandBlock(command)]
+    const log = shell !== undefined && shell !== problems[n + 1]?.shell && verbatim(`  ${shell}`)
+    return [`! ${text}`, log, command !== undefined && !comesLater && commandBlock(command)]
   }
 
   return finalReport({

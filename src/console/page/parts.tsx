@@ -134,8 +134,13 @@ export function ActionButton({
  */
 export function Command({ args }: { readonly args: readonly string[] | string }) {
   const { options } = useAbout()
+  const line = fullCommand(typeof args === 'string' ? args : args.map(shellQuote).join(' '), options)
+  return <ShellLine line={`npx ${line}`} />
+}
+
+/** Shows a complete command line with a copy button. */
+export function ShellLine({ line }: { readonly line: string }) {
   const copied = useSignal(false)
-  const line = `npx ${fullCommand(typeof args === 'string' ? args : args.map(shellQuote).join(' '), options)}`
 
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(line)

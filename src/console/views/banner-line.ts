@@ -15,6 +15,8 @@ export type RootCause = {
    * The suggested next step: a console screen, a CLI command without the `dynamodb-outbox` prefix, or advice as text.
    */
   readonly next: { readonly screen: Screen } | { readonly command: string } | { readonly advice: string }
+  /** The command of the AWS CLI that prints the log, if `text` says to read it and the function is known. */
+  readonly shell?: string
 }
 
 export type Screen = '/verify' | '/dead-letters' | '/retries'

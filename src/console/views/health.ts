@@ -1,5 +1,6 @@
 import { pluralize } from '../../ops/format.ts'
 import { type Concern, type Notice, noticeText } from '../../ops/notice.ts'
+import type { FindFunction } from '../../ops/show/event-notes.ts'
 import { isDanger, isWarning } from '../../ops/status/severity.ts'
 import { readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
@@ -22,8 +23,9 @@ export async function readHealth(
   dev: DevTools | undefined,
   losses: readonly VerifyRun[] = [],
   systemFlags = '',
+  findFunction?: FindFunction,
 ): Promise<ApiResponses['status']> {
-  const read = await readInternalStatus(system)
+  const read = await readInternalStatus(system, findFunction)
   const unaccounted = Math.max(0, ...losses.map(({ result }) => result?.unaccounted ?? 0))
   const text = `a check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []

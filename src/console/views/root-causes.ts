@@ -1,4 +1,5 @@
-import type { Concern, InternalConcern } from '../../ops/notice.ts'
+import { omitUndefined } from '../../base/members.ts'
+import { type Concern, type InternalConcern, textWithLog } from '../../ops/notice.ts'
 import { WORST_FIRST } from '../../ops/status/severity.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
 import { messagesIn } from '../../ops/status/status-facts.ts'
@@ -112,10 +113,10 @@ function belongsTo(consumer: string, name: string, consumers: readonly ConsumerR
 }
 
 /** Rule 4. A single concern is the line's text. Several are counted, and listed in its details. */
-function kindLine(kind: Kind, concerns: readonly Concern[], symptoms: readonly string[]): RankedLine {
+function kindLine(kind: Kind, concerns: readonly InternalConcern[], symptoms: readonly string[]): RankedLine {
   const [several] = KINDS[kind]
   const single = concerns.length === 1 ? concerns[0] : undefined
-  const listed = single === undefined ? concerns.map(({ text }) => text) : []
+  const listed = single === undefined ? concerns.map(textWithLog) : []
 
   return {
     rank: kind,
@@ -123,6 +124,7 @@ function kindLine(kind: Kind, concerns: readonly Concern[], symptoms: readonly s
     text: single?.text ?? `${concerns.length} ${several}`,
     details: [...listed, ...symptoms],
     next: nextStep(kind, single?.command),
+    ...omitUndefined({ shell: single?.shell }),
     ...earliest(concerns),
   }
 }

@@ -4,7 +4,7 @@ import { isFifo } from '../../base/queue-urls.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, groupText, pluralize, shellQuote } from '../format.ts'
-import type { Concern, InternalConcern, Notice } from '../notice.ts'
+import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -20,6 +20,7 @@ import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
+import { READ_LOG } from './function-logs.ts'
 import { LATE_MS, type PlannedWaits } from './planned.ts'
 import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
@@ -33,7 +34,10 @@ export type Verdict = {
   readonly notes: readonly string[]
 }
 
-export type InternalVerdict = { readonly concerns: readonly InternalConcern[]; readonly notes: readonly Notice[] }
+export type InternalVerdict = {
+  readonly concerns: readonly InternalConcern[]
+  readonly notes: readonly (Notice & LogHint)[]
+}
 
 /** The state of a consumer's queue that contains messages. */
 type Backlog = QueueDepth &
@@ -118,7 +122,7 @@ export function judgeStatus(
       ...planned.notes,
       ...longQueueNotices(facts),
       ...aboutLeftovers(leftover),
-      ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
+      ...unexplained.map(({ name, queueUrl, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
         // The note suggests that the consumer may be failing to start. A healthy, busy consumer also has messages in
         // flight, so mark the note as a guess unless the messages are old.
@@ -126,7 +130,8 @@ export function judgeStatus(
         text:
           `${name} has ${pluralize(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, because Lambda throttles it or after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${formatDuration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. If the function cannot use its ledger, its log says "ledger unavailable".`,
+          `${visibilityMs === undefined ? '' : ` (${formatDuration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. For the error of a failed start, or "ledger unavailable" if the function cannot use its ledger, read its log.`,
+        logOf: { queueUrl },
       })),
     ],
   }
@@ -209,7 +214,10 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
     }
 }
 
-function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
+function* aboutHandlers(
+  { at, handlers, holds, pauses, consumers }: StatusFacts,
+  leftover: number,
+): Generator<InternalConcern> {
   for (const pause of pauses) {
     const command = pause.operator && commandLine('resume', [pause.name])
     yield { kind: 'paused', text: pauseText(pause, at), ...omitUndefined({ since: pause.operator?.since, command }) }
@@ -230,8 +238,8 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
       }
 
     if (late === 0 || pauses.some((pause) => selectsHandler(pause.name, name))) continue
-    const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). ${IF_RENAMED}`
-    yield { kind: 'late', text, since: nextAt, command: 'doctor' }
+    const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). ${IF_RENAMED}. ${READ_LOG}`
+    yield { kind: 'late', text, since: nextAt, command: 'doctor', logOf: { handler: name } }
   }
 
   const failed = handlers.filter(({ dead }) => dead > 0)
@@ -301,8 +309,10 @@ function aboutUnpolled({ at }: StatusFacts, backlogs: readonly Backlog[]): reado
   }))
 }
 
-function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
-  for (const { name, queueUrl, inFlight, ageMs = 0, retentionMs } of backlogs.filter((one) => !drainsInTime(one))) {
+function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<InternalConcern> {
+  for (const backlog of backlogs.filter((one) => !drainsInTime(one))) {
+    const { name, queueUrl, inFlight, isExplained, ageMs = 0, retentionMs } = backlog
+    const mayNotStart = inFlight > 0 && !isExplained
     const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
     const end =
       retentionMs === undefined || retentionMs - ageMs > NEAR_DEADLINE_MS
@@ -311,8 +321,9 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
     if (ageMs > OLD_MESSAGE_MS)
       yield {
         kind: 'queue',
-        text: `a message of ${name} has waited for ${formatDuration(ageMs)}${inFlight === 0 ? `, ${NOT_POLLED}` : ''}${end}`,
+        text: `a message of ${name} has waited for ${formatDuration(ageMs)}${inFlight === 0 ? `, ${NOT_POLLED}` : ''}${end}${mayNotStart ? `. ${READ_LOG}` : ''}`,
         ...(inFlight === 0 && { command: 'doctor' }),
+        ...(mayNotStart && { logOf: { queueUrl } }),
         consumer: name,
         since: at - ageMs,
       }

@@ -4,6 +4,7 @@ import { formatDuration, formatTime, pluralize } from '../format.ts'
 import { rateText } from '../format-limits.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import { consumerPart, selectsHandler } from '../system.ts'
+import { READ_LOG } from './function-logs.ts'
 import { joinWaits, limitBacklogOf } from './limit-backlogs.ts'
 import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
@@ -137,5 +138,11 @@ function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, 
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
   const text = `${name} ${what}, for ${formatDuration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR}). ${IF_RENAMED}`
   const failure = failed === undefined ? '' : `. Earlier calls have failed: ${failed.failure}`
-  return { kind: 'late', text: text + failure, since: nextAt, command: 'doctor' }
+  return {
+    kind: 'late',
+    text: `${text}${failure}. ${READ_LOG}`,
+    since: nextAt,
+    command: 'doctor',
+    logOf: { handler: name },
+  }
 }

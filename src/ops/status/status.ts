@@ -4,8 +4,9 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { withSystemFlags } from '../command-line.ts'
 import { deniedCommitNotices } from '../denied-commits.ts'
-import { noticeText } from '../notice.ts'
+import { noticeText, textWithLog } from '../notice.ts'
 import { readPauses } from '../pause/pause.ts'
+import type { FindFunction } from '../show/event-notes.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import { peekDlq, queueName, readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
@@ -13,6 +14,7 @@ import { ifAllowed, isDenied, type SkippedChecks, undefinedIfEmpty, type WithSki
 import { readWiring } from '../wiring/wiring.ts'
 import { type InternalVerdict, judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
+import { withLogCommands } from './function-logs.ts'
 import { readLimits } from './limits.ts'
 import { addPending, type PendingKind, readUnrouted } from './pending-kinds.ts'
 import type { IsDelayExpected } from './planned.ts'
@@ -78,16 +80,17 @@ export function toPublicStatus(
 ): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
   return {
     ...status,
-    concerns: status.concerns.map(({ about: _, ...one }) => ({
+    concerns: status.concerns.map(({ about: _, logOf: __, shell, ...one }) => ({
       ...one,
+      text: textWithLog({ text: one.text, shell }),
       ...(one.command && { command: withSystemFlags(one.command, systemFlags) }),
     })),
-    notes: status.notes.map((note) => noticeText(note, systemFlags)),
+    notes: status.notes.map((note) => noticeText({ ...note, text: textWithLog(note) }, systemFlags)),
     pull: status.workers,
   }
 }
 
-export async function readInternalStatus(system: OutboxSystem): Promise<InternalStatus> {
+export async function readInternalStatus(system: OutboxSystem, findFunction?: FindFunction): Promise<InternalStatus> {
   const checked = checkSystem('readStatus', system)
   const unchecked: SkippedChecks = new Set()
   const readingFailures = readFailures(checked, unchecked)
@@ -135,12 +138,14 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
   const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)
+  const concerns = [...verdict.concerns, ...waitingGroupConcerns(waitingGroups, verdict.concerns, facts.at), ...stuck]
+  const logs = { at: facts.at, wiring, backlogs, findFunction }
 
   return {
     ...facts,
     lastLetterAt,
-    concerns: [...verdict.concerns, ...waitingGroupConcerns(waitingGroups, verdict.concerns, facts.at), ...stuck],
-    notes: [...deniedCommitNotices(denied, pauses), ...verdict.notes, ...shared, ...wiringNotes],
+    concerns: withLogCommands(concerns, logs),
+    notes: [...deniedCommitNotices(denied, pauses), ...withLogCommands(verdict.notes, logs), ...shared, ...wiringNotes],
     ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }),
   }
 }

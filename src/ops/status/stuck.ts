@@ -2,7 +2,7 @@ import { isFifo } from '../../base/queue-urls.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
 import { pluralize, shellQuote } from '../format.ts'
-import type { Concern } from '../notice.ts'
+import type { InternalConcern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -11,6 +11,7 @@ import { createRowCheck } from '../verify/check-rows.ts'
 import { createVerifyContext, type Loss } from '../verify/context.ts'
 import { newGroupScanState } from '../verify/count-rows.ts'
 import { emptyTally } from '../verify/findings.ts'
+import { READ_LOG } from './function-logs.ts'
 
 /** An event that is unfinished after this long counts as stuck. This is about twice as long as all its retries take. */
 const STUCK_SECONDS = 1200
@@ -25,13 +26,13 @@ export async function findStuck(
   system: CheckedSystem,
   unexplained: readonly (QueueDepth & { readonly name: string })[],
   unchecked: SkippedChecks,
-): Promise<readonly Concern[]> {
+): Promise<readonly InternalConcern[]> {
   const suspects = unexplained.filter(({ queueUrl }) => !isFifo(queueUrl))
   if (suspects.length === 0 || system.outboxTable === undefined) return []
 
-  const look = async (): Promise<readonly Concern[]> => {
+  const look = async (): Promise<readonly InternalConcern[]> => {
     const { value: page = [] } = await scanItems(system, { index: 0, total: 1, after: undefined }).next()
-    const concerns: Concern[] = []
+    const concerns: InternalConcern[] = []
     for (const { name, queueUrl, inFlight } of suspects) {
       const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
       const check = await createVerifyContext({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
@@ -39,8 +40,8 @@ export async function findStuck(
       const lost = counted?.(emptyTally(), newGroupScanState('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
 
-      const text = `${name} has ${pluralize(inFlight, 'message')} in flight, and has not finished ${shellQuote(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`
-      concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
+      const text = `${name} has ${pluralize(inFlight, 'message')} in flight, and has not finished ${shellQuote(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable". ${READ_LOG}`
+      concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor', logOf: { queueUrl } })
     }
     return concerns
   }

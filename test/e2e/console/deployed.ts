@@ -1,6 +1,8 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Page, Route } from 'playwright-core'
+import { omitUndefined } from '../../../src/base/members.ts'
+import type { ConsoleOptions } from '../../../src/console/app.ts'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { type Handler, on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
@@ -14,6 +16,8 @@ type ShopOptions = {
   readonly port?: number
   /** `DescribeTable` reports 40 MB. */
   readonly isLarge?: boolean
+  readonly server?: Partial<ConsoleOptions>
+  readonly readOldestMessage?: () => Promise<number>
 }
 
 /**
@@ -31,9 +35,10 @@ export async function serveShop(pay: () => void = () => {}, options: ShopOptions
     return send()
   })
 
+  const system = { ...world.system, dynamo, ...omitUndefined({ readOldestMessage: options.readOldestMessage }) }
   const about = { mode: 'console', title, options: '' } as const
   const page = pathToFileURL(join(ROOT, 'dist/console/'))
-  const running = await serveConsole({ system: { ...world.system, dynamo }, about, page, explain: String }, port)
+  const running = await serveConsole({ system, about, page, explain: String, ...options.server }, port)
   const stop = async (): Promise<void> => {
     await running.stop()
     await world.stop()

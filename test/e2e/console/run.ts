@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
+import { leadToLog, repairMapping } from './banner.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
 import { followEveryLink } from './large-table.ts'
@@ -49,6 +50,8 @@ const SCENES = [
   reusePort,
   repairPurge,
   failAgain,
+  repairMapping,
+  leadToLog,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

@@ -114,6 +114,7 @@ it('after a deployment that crashed at startup, `status` explains that messages 
   const { words } = await (await drill.read('operate/runbook.md#a-batch-is-stuck-in-flight'))('status', 1)
   expect(words).toMatch(/! a message of shop has waited for 1\d min/)
   expect(words).toMatch(explanation)
+  expect(words).toContain('read its log')
   await drill.run(21 * MINUTE)
   expect(provider.done).toEqual(['pay 1', 'pay 2'])
 })

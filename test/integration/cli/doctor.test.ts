@@ -160,6 +160,11 @@ async function deploy(amount: number, others: Record<string, object> = {}) {
 
 const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 
+it('`doctor` says that it cannot see a function that does not start, if it finds no problem', async () => {
+  await deploy(1)
+  expect((await doctor()).out.replaceAll(/\s+/g, ' ')).toMatch(/No problems found.*does not start, read its log/)
+})
+
 it('`doctor` fails on advisory findings only with --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()

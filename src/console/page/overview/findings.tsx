@@ -1,11 +1,11 @@
 import { fixTextOf } from '../../../ops/doctor/deployment.ts'
-import { useApi } from '../api-client.ts'
+import type { ApiResponses } from '../../views/api.ts'
+import type { ApiState } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
-import { ErrorAlert, StateLabel } from '../parts.tsx'
+import { ActionButton, ErrorAlert, StateLabel } from '../parts.tsx'
 
 /** Shows the misconfigurations that `doctor` has found in the deployed resources. */
-export function Findings() {
-  const { data, error } = useApi('findings')
+export function Findings({ data, error, again }: ApiState<ApiResponses['findings']>) {
   const findings = data.value?.findings
   if (findings === undefined && error.value === undefined) return null
 
@@ -32,6 +32,9 @@ export function Findings() {
           ))
         }
       </TruncatedList>
+      <p>
+        <ActionButton run={again}>Check again</ActionButton>
+      </p>
     </section>
   )
 }

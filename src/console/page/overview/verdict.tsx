@@ -5,7 +5,7 @@ import type { ApiResponses } from '../../views/api.ts'
 import type { RootCause, Screen } from '../../views/banner-line.ts'
 import { Collapsible, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
-import { Command, ErrorAlert, eventAddress, Notes, Time } from '../parts.tsx'
+import { Command, ErrorAlert, eventAddress, Notes, ShellLine, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
 const STEPS = {
@@ -18,11 +18,19 @@ const STEPS = {
 const MAX_CAUSES = 8
 const MAX_NOTES = 2
 
+/** What the rest of the overview screen has read. */
+type VerdictProps = {
+  /** What `doctor` finds in the deployment. Undefined until that has been read. */
+  readonly findings: ApiResponses['findings'] | undefined
+  /** Whether the findings or the map could not be read. */
+  readonly hasUnreadParts: boolean
+}
+
 /**
  * The health banner of the overview screen. It shows whether anything is wrong, and for how long. It is green only if
  * every check could run and found no problem.
  */
-export function Verdict() {
+export function Verdict(page: VerdictProps) {
   const { status, error } = useContext(StatusContext)
   if (status === undefined || error !== undefined)
     return (
@@ -34,7 +42,7 @@ export function Verdict() {
 
   const { causes, notes, at } = status
   const unchecked = mergeAlike(status.unchecked ?? [])
-  const [mood, headline] = judge(status)
+  const [mood, headline] = judge(status, page)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -60,7 +68,7 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
 
   return (
     <ol class="causes">
-      {causes.map(({ mood, text, failure, since, details, next }) => (
+      {causes.map(({ mood, text, failure, since, details, next, shell }) => (
         <li key={JSON.stringify([next, failure?.example])} class={mood}>
           <div>
             {text}{' '}
@@ -81,6 +89,7 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
             )}
           </div>
           <div class="step">
+            {shell !== undefined && <ShellLine line={shell} />}
             {'screen' in next && <a href={next.screen}>{STEPS[next.screen]}</a>}
             {'command' in next && <Command args={next.command} />}
             {'advice' in next && next.advice}
@@ -96,11 +105,18 @@ function Remarks({ notes, summary }: { readonly notes: readonly string[]; readon
   return notes.length > MAX_NOTES ? <Collapsible summary={summary}>{lines}</Collapsible> : lines
 }
 
-function judge(status: ApiResponses['status']): readonly [mood: string, headline: string] {
+function judge(
+  status: ApiResponses['status'],
+  { findings, hasUnreadParts }: VerdictProps,
+): readonly [mood: string, headline: string] {
   const { concerns, causes, unchecked = [] } = status
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${formatDuration(now.value - first)}` : ''
   if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
+
+  const problems = findings?.findings?.filter(({ advice, note }) => !advice && !note) ?? []
+  const inDeployment = `The deployment has ${pluralize(problems.length, 'problem')}, listed below`
+  if (problems.some(({ severity }) => severity === 'error')) return ['bad', inDeployment]
 
   // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
@@ -111,7 +127,7 @@ function judge(status: ApiResponses['status']): readonly [mood: string, headline
   if (open.length > 0) return ['warning', `${open.join(' and ')}${lasting}`]
 
   if (status.hasWarnings) return ['warning', 'No event is overdue or dead, but read the notes']
-  return unchecked.length > 0
-    ? ['warning', 'Nothing found, but not everything was checked']
-    : ['good', 'Nothing needs attention']
+  if (problems.length > 0) return ['warning', inDeployment]
+  if (unchecked.length > 0 || hasUnreadParts) return ['warning', 'Nothing found, but not everything was checked']
+  return findings === undefined ? ['', 'Checking …'] : ['good', 'Nothing needs attention']
 }

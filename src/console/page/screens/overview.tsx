@@ -9,15 +9,19 @@ import { Verdict } from '../overview/verdict.tsx'
 import { ErrorAlert, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
 
+/** Reading the deployment takes several requests for each consumer, and Lambda's API allows only a few a second. */
+const FINDINGS_MS = 300_000
+
 export function OverviewScreen() {
   const { isDev } = useAbout()
   const { status } = useContext(StatusContext)
   const { data: map, error } = useApi('map', { every: isDev ? 2000 : undefined })
+  const findings = useApi('findings', { every: FINDINGS_MS })
   const types = map.value?.consumers.flatMap(({ handlers }) => handlers.flatMap(({ takes }) => takes))
 
   return (
     <>
-      <Verdict />
+      <Verdict findings={findings.data.value} hasUnreadParts={(findings.error.value ?? error.value) !== undefined} />
       {status && <Figures status={status} />}
       {/* For a deployed system, show the event search above the map. The map can be long, and the search takes only
           one line until it is used. */}
@@ -28,7 +32,7 @@ export function OverviewScreen() {
           <ErrorAlert text={error.value} />
           {map.value && <MapView map={map.value} />}
         </section>
-        {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings />}
+        {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings {...findings} />}
       </div>
       {isDev && <Events />}
     </>

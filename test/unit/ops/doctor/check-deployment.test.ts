@@ -7,8 +7,24 @@ import type {
   QueueFacts,
   TableFacts,
 } from '../../../../src/ops/doctor/deployment.ts'
-import { LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { streamFilters } from '../../../../src/table/stream-filters.ts'
+import {
+  alarm,
+  arnOf,
+  fn,
+  INDEX,
+  mapping,
+  NOW,
+  OPEN,
+  queue,
+  redrive,
+  relayFilter,
+  STREAM,
+  shop,
+  sound,
+  table,
+  urlOf,
+} from '../../../support/sound-deployment.ts'
 
 /**
  * Runs the deployment check. Also asserts that any suggested shell command has no placeholders and ends its message, so
@@ -21,97 +37,6 @@ function checkDeployment(deployment: Deployment) {
     expect(shell ?? '').not.toMatch(/[<…;]|, /)
   }
   return findings
-}
-
-const NOW = Date.UTC(2026, 11, 1)
-const STREAM = 'arn:aws:dynamodb:eu-west-1:1:table/orders/stream/2026-11-01T00:00:00.000'
-const relayFilter = (region: string) => streamFilters({ regions: [region], wakeUps: false, globalTable: false })[0]
-const arnOf = (name: string) => `arn:aws:sqs:eu-west-1:1:${name}`
-const urlOf = (name: string) => `https://sqs.eu-west-1.amazonaws.com/1/${name}`
-
-const table = (name: string, more: Partial<TableFacts> = {}): TableFacts => ({
-  name,
-  keys: ['pk:S', 'sk:S'],
-  timeToLive: 'expires',
-  streamArn: undefined,
-  streamView: undefined,
-  indexes: [],
-  stronglyConsistentReplicas: false,
-  ...more,
-})
-const fn = (name: string, environment: Record<string, string> = {}) => ({
-  name,
-  arn: `arn:aws:lambda:eu-west-1:1:function:${name}`,
-  runtime: 'nodejs24.x',
-  timeoutSeconds: 30,
-  sharesProcess: false,
-  environment,
-})
-const mapping = (more: Partial<MappingFacts> = {}): MappingFacts => ({
-  id: 'uuid-1',
-  sourceArn: STREAM,
-  state: 'Enabled',
-  startingPosition: 'TRIM_HORIZON',
-  reportsFailures: true,
-  bisects: true,
-  retries: 10,
-  maxAgeSeconds: 82_800,
-  filters: [JSON.stringify(relayFilter('eu-west-1'))],
-  ...more,
-})
-const queue = (name: string, more: Partial<QueueFacts> = {}): QueueFacts => ({
-  url: urlOf(name),
-  arn: arnOf(name),
-  fifo: true,
-  deduplicationScope: 'messageGroup',
-  throughputLimit: 'perMessageGroupId',
-  visibilitySeconds: 1800,
-  retentionSeconds: 1_209_600,
-  redrive: undefined,
-  ...more,
-})
-const INDEX = { name: 'pending', keys: ['shard:S', 'due:N'], includes: ['id', 'created', 'type'] }
-const OPEN = { name: 'open', keys: ['openShard:S', 'openKey:S'], includes: LEDGER_TABLE.index?.include ?? [] }
-const redrive = { targetArn: arnOf('shop-dead.fifo'), maxReceiveCount: 1000 }
-const names = { name: 'Shop/Outbox', outboxTable: 'orders', relay: 'relay', sweeper: 'sweeper', consumers: [] }
-
-const shop: ConsumerFacts = {
-  name: 'shop',
-  handlerName: 'shop-handlers',
-  queueUrl: urlOf('shop.fifo'),
-  deadLetterQueueUrl: urlOf('shop-dead.fifo'),
-  ledgerName: 'ledger',
-  queue: queue('shop.fifo', { redrive }),
-  deadLetterQueue: queue('shop-dead.fifo'),
-  handler: fn('shop-handlers', { LEDGER_TABLE: 'ledger', QUEUE_URL: urlOf('shop.fifo') }),
-  ledger: table('ledger', { indexes: [OPEN] }),
-  mappings: [mapping({ id: 'uuid-2', sourceArn: arnOf('shop.fifo'), startingPosition: undefined, filters: [] })],
-}
-
-const alarm = (metric: string, of: string) => ({ name: metric, metric, of: [of] })
-
-const sound: Deployment = {
-  now: NOW,
-  region: 'eu-west-1',
-  names,
-  outboxTable: table('orders', {
-    streamArn: STREAM,
-    streamView: 'NEW_IMAGE',
-    indexes: [INDEX],
-  }),
-  relay: fn('relay', { OUTBOX_TABLE: 'orders' }),
-  sweeper: fn('sweeper', { OUTBOX_TABLE: 'orders' }),
-  relayMappings: [mapping()],
-  sweptAt: NOW - 40_000,
-  consumers: [shop],
-  alarms: [
-    alarm('OldestPendingMs', 'orders'),
-    alarm('DeadRows', 'orders'),
-    alarm('PendingRows', 'orders'),
-    alarm('ApproximateNumberOfMessagesVisible', 'shop-dead.fifo'),
-    alarm('ApproximateAgeOfOldestMessage', 'shop.fifo'),
-    alarm('ApproximateNumberOfMessagesNotVisible', 'shop.fifo'),
-  ],
 }
 
 const withTable = (more: Partial<TableFacts>): Partial<Deployment> => ({
@@ -132,6 +57,12 @@ describe('the `doctor` command', () => {
   it('does not say that the sweeper has never run if the table that records its runs is missing', () => {
     const findings = checkDeployment({ ...sound, outboxTable: undefined, sweptAt: undefined })
     expect(findings).toMatchObject([{ resource: 'outbox table orders', wrong: 'does not exist' }])
+  })
+
+  it('says to read the log of a sweeper that does not run', () => {
+    expect(checkDeployment({ ...sound, sweptAt: undefined })).toMatchObject([
+      { command: expect.stringContaining('read its log') },
+    ])
   })
 
   it('says that a table with replicas cannot turn off a stream without new images', () => {
