@@ -1,5 +1,6 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
+import { on, retryLater } from '../../../src/consumer/index.ts'
 import { type Pulse, readPulse } from '../../../src/ops/status/status.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/cdk/queue-alarms.ts'
@@ -36,6 +37,25 @@ it('the MessagesStuck alarm fires while a consumer cannot access the ledger tabl
   drill.deploy()
   expect(await watch()).toBe(false)
   expect(runs).toEqual(['pay 1'])
+  await drill.type('status')
+})
+
+it('an event that waits after a long `retryLater` fires OldestMessage, and then runs without an operator', async () => {
+  let calls = 0
+  const pay = on('order.placed', 'pay', () => {
+    if (++calls === 1) throw retryLater({ seconds: '3600', reason: 'Too many requests' })
+  })
+  const drill = await openDrill({ shop: { handlers: [pay] } })
+  await drill.write({ key: '1' })
+  await drill.run(25 * MINUTE)
+  expect(goesOff(consumerAlarm('OldestMessage', {}), [{ ApproximateAgeOfOldestMessage: 25 * 60 }])).toBe(true)
+
+  const { words } = await (await drill.read('operate/runbook.md#oldestmessage'))('status', 1)
+  expect(words).toMatch(/Too many requests.*shop\/pay has 1 waiting event/)
+  expect((await drill.type('list --state retrying')).words).toMatch(/shop\/pay, waiting, next try \d{4}-/)
+
+  await drill.run(40 * MINUTE)
+  expect(calls).toBe(2)
   await drill.type('status')
 })
 

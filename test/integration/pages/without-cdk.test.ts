@@ -4,6 +4,7 @@ import { transformSync } from 'esbuild'
 import { beforeAll, expect, it, vi } from 'vitest'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk/cdk.ts'
+import { consumerAlarm } from '../../support/cdk/queue-alarms.ts'
 import { readBlocks, readSection } from '../../support/project/pages.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openProject } from '../cdk/template/edit-kit.ts'
@@ -78,4 +79,16 @@ it('the equivalents of CDK props name resources of the template', async () => {
   expect(Object.keys(template.Resources)).toEqual(expect.arrayContaining(ids))
   const alarm = template.Resources[ids.find((id) => id.includes('OldestMessage')) ?? '']
   expect(alarm?.Properties['Threshold']).toBe(20 * 60)
+})
+
+it("the runbook's alarm on a consumer's errors has the settings of HandlerErrors", async () => {
+  const alarm = consumerAlarm('HandlerErrors', { alarms: { causes: true } })
+  const stats = (alarm.Metrics ?? []).flatMap(({ MetricStat }) => MetricStat ?? [])
+  const names = stats.map(({ Metric }) => `\`${Metric.MetricName}\``).join(' and ')
+
+  expect(stats).toMatchObject(Array(2).fill({ Period: 300, Stat: 'Sum' }))
+  expect(alarm).toMatchObject({ TreatMissingData: 'notBreaching' })
+  expect(await readSection('docs/operate/runbook.md#optional-alarms-on-root-causes')).toContain(
+    `${names} is at least ${alarm.Threshold} in ${alarm.DatapointsToAlarm} of ${alarm.EvaluationPeriods} periods of 5 minutes`,
+  )
 })
