@@ -3,7 +3,7 @@ const RELEASED = {
   relay: 901_278,
   sweeper: 896_002,
   'all-destinations': 1_012_802,
-  verifier: 1_001_596,
+  verifier: 1_001_623,
   relayAboveClients: 64_452,
   consumerAboveClients: 223_182,
 }

@@ -5,6 +5,7 @@ import type { Release } from '../../support/project/released.ts'
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
+  '0.16.5': [],
   '0.16.4': [],
   '0.16.3': [],
   '0.16.2': [],

@@ -35,6 +35,7 @@ const COMMITS = new Map([
   ['0.16.2', '0f0c08e0c248c95d8efe67c29218c94df4e7fc16'],
   ['0.16.3', '6abf6709876b80a252b605f0bb13009616550293'],
   ['0.16.4', '0d0a4a418757ddc45a4b9131795a402b0ae88777'],
+  ['0.16.5', 'bb30b7a394a228c16cca15d3bceafeb5b803be69'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
