@@ -52,12 +52,14 @@ type ApiOptions = {
    * The polling interval in ms. Polling stops while the browser tab is hidden. Default: no polling, only one request.
    */
   readonly every?: number | undefined
+  /** A tab that becomes visible polls at once, but no sooner than this many ms after its last poll. Default: 0. */
+  readonly minGap?: number
   readonly query?: Query
 }
 
 export function useApi<Name extends keyof ApiResponses>(
   name: Name,
-  { every, query = {} }: ApiOptions = {},
+  { every, minGap = 0, query = {} }: ApiOptions = {},
 ): ApiState<ApiResponses[Name]> {
   const data = useSignal<ApiResponses[Name] | undefined>(undefined)
   const error = useSignal<string | undefined>(undefined)
@@ -93,11 +95,13 @@ export function useApi<Name extends keyof ApiResponses>(
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined
     let ended = false
+    let nextLookAt = 0
     error.value = undefined
 
     const read = async (): Promise<void> => {
       clearTimeout(timer)
       const begun = performance.now()
+      nextLookAt = begun + minGap
       await again()
 
       // Wait at least as long as the last request took. Under `dev`, the console's server shares the CPU with the
@@ -108,7 +112,7 @@ export function useApi<Name extends keyof ApiResponses>(
 
     const look = (): void => {
       clearTimeout(timer)
-      if (every !== undefined && !document.hidden) void read()
+      if (every !== undefined && !document.hidden) timer = setTimeout(read, nextLookAt - performance.now())
     }
 
     document.addEventListener('visibilitychange', look)

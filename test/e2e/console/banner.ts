@@ -5,13 +5,19 @@ import type { ConsoleOptions } from '../../../src/console/app.ts'
 import type { Deployment } from '../../../src/ops/doctor/deployment.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { mapping, sound } from '../../support/sound-deployment.ts'
+import { shop as consumer, mapping, queue, redrive, sound } from '../../support/sound-deployment.ts'
 import { answer, holdRequest, serveShop } from './deployed.ts'
 import { examine, press, say, shows } from './kit.ts'
 
 const DISABLED: Deployment = { ...sound, relayMappings: [mapping({ state: 'Disabled' })] }
 const WITH_WARNING: Deployment = { ...sound, relayMappings: [mapping({ startingPosition: 'LATEST' })] }
-const WITH_ADVICE: Deployment = { ...sound, unchecked: [{ resource: 'relay', reason: 'no name', advice: 'name it' }] }
+const WITH_ADVICE: Deployment = {
+  ...sound,
+  unchecked: [{ resource: 'relay', reason: 'no name', advice: 'name it' }],
+  reservations: [{ name: 'shop-handlers', reserved: 0 }],
+  consumers: [{ ...consumer, queue: queue('shop.fifo', { redrive, messages: 0 }) }],
+}
+const RETURN_TO_TAB = `document.dispatchEvent(new Event('visibilitychange'))`
 
 /** Serves a shop whose status finds nothing. */
 async function serveSoundShop(server: Partial<ConsoleOptions>, readOldestMessage = async () => 0) {
@@ -58,6 +64,16 @@ export async function repairMapping(page: Page): Promise<void> {
   await banner(page, '.good', 'Nothing needs attention')
   assert.equal(reads, 1)
 
+  deployment = DISABLED
+  for (let returns = 0; returns < 3; returns += 1) {
+    const status = await holdRequest(page, 'status', () => page.evaluate(RETURN_TO_TAB))
+    await answer(page, status, { response: await status.fetch() })
+  }
+  assert.equal(reads, 1)
+  await page.clock.runFor(MINUTE)
+  await banner(page, '.bad', 'The deployment has 1 problem')
+  assert.equal(reads, 2)
+
   await checkAgain(WITH_WARNING)
   await banner(page, '.warning', 'The deployment has 1 problem')
   await checkAgain(WITH_ADVICE)
@@ -68,10 +84,12 @@ export async function repairMapping(page: Page): Promise<void> {
   await checkAgain(sound)
   await banner(page, '.good', 'Nothing needs attention')
 
-  await page.route('**/api/map?*', (route) => route.fulfill({ status: 502, json: { error: 'No map' } }))
+  await page.route('**/api/map?*', (route) => route.fulfill({ status: 502, json: { error: 'No map' } }), { times: 1 })
   await page.reload()
   await shows(page, 'No problems found')
   await banner(page, '.warning', 'not everything was checked')
+  await checkAgain(sound)
+  await banner(page, '.good', 'Nothing needs attention')
   say('the banner is not green while the page shows an error, and a repair clears it')
 }
 

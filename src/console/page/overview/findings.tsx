@@ -4,8 +4,10 @@ import type { ApiState } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import { ActionButton, ErrorAlert, StateLabel } from '../parts.tsx'
 
+type FindingsProps = ApiState<ApiResponses['findings']> & { readonly checkAgain: () => Promise<unknown> }
+
 /** Shows the misconfigurations that `doctor` has found in the deployed resources. */
-export function Findings({ data, error, again }: ApiState<ApiResponses['findings']>) {
+export function Findings({ data, error, checkAgain }: FindingsProps) {
   const findings = data.value?.findings
   if (findings === undefined && error.value === undefined) return null
 
@@ -33,7 +35,7 @@ export function Findings({ data, error, again }: ApiState<ApiResponses['findings
         }
       </TruncatedList>
       <p>
-        <ActionButton run={again}>Check again</ActionButton>
+        <ActionButton run={checkAgain}>Check again</ActionButton>
       </p>
     </section>
   )

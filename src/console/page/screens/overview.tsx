@@ -10,13 +10,14 @@ import { ErrorAlert, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
 
 /** Reading the deployment takes several requests for each consumer, and Lambda's API allows only a few a second. */
-const FINDINGS_MS = 300_000
+const FINDINGS_PACE = { every: 300_000, minGap: 60_000 }
 
 export function OverviewScreen() {
   const { isDev } = useAbout()
   const { status } = useContext(StatusContext)
-  const { data: map, error } = useApi('map', { every: isDev ? 2000 : undefined })
-  const findings = useApi('findings', { every: FINDINGS_MS })
+  const { data: map, error, again: readMap } = useApi('map', { every: isDev ? 2000 : undefined })
+  const findings = useApi('findings', FINDINGS_PACE)
+  const checkAgain = (): Promise<unknown> => Promise.all([findings.again(), error.value !== undefined && readMap()])
   const types = map.value?.consumers.flatMap(({ handlers }) => handlers.flatMap(({ takes }) => takes))
 
   return (
@@ -32,7 +33,7 @@ export function OverviewScreen() {
           <ErrorAlert text={error.value} />
           {map.value && <MapView map={map.value} />}
         </section>
-        {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings {...findings} />}
+        {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings {...findings} checkAgain={checkAgain} />}
       </div>
       {isDev && <Events />}
     </>
