@@ -84,7 +84,7 @@ export async function waitUntilIdle(
   } catch (error) {
     if (!isOutboxError(error, 'TIMED_OUT')) throw error
     const reasons = (await explain?.().catch(() => undefined)) ?? []
-    throw new OutboxError('TIMED_OUT', [error.message, ...reasons].join('\n'))
+    throw new OutboxError('TIMED_OUT', [error.message, ...new Set(reasons)].join('\n'))
   }
 }
 

@@ -20,17 +20,16 @@ export async function describeFailingHandlers(table: LedgerTable, retryAdvice?: 
 }
 
 /** Describes each pause. The events that wait for it have no ledger row, so `describeFailingHandlers` misses them. */
-export async function describePauses(table: LedgerTable): Promise<readonly string[]> {
+export async function describePauses(table: LedgerTable, retryAdvice?: string): Promise<readonly string[]> {
   const pauses = (await listPauses(table)).filter(({ name }) => !isOfRunHandler(name))
   const lines = pauses.map(({ name, operator }) => {
     const who = name.includes('/') ? `The handler ${name}` : `The consumer ${name}`
     return operator === undefined ? `${who} has paused itself with retryLater` : `${who} is paused by ${operator.by}`
   })
-  return lines.length === 0 ? [] : [...lines, END_THE_PAUSE]
+  return lines.length === 0 ? [] : [...lines, END_THE_PAUSE, retryAdvice ?? []].flat()
 }
 
-const END_THE_PAUSE =
-  'To end a pause, call resume of dynamodb-outbox/ops. Then call aws.advanceTime(ms), because its events wait for their next delivery.'
+const END_THE_PAUSE = 'To end a pause, call resume() from dynamodb-outbox/ops. Its events then run at their next retry.'
 
 const runsWithoutFailure = (row: LedgerRow): boolean => isClaimed(row) && !row.errors?.length
 

@@ -248,7 +248,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const explain = async (retryAdvice?: string): Promise<readonly string[]> => [
     // A failed scan must not hide the other reasons.
     ...(await describeOtherRegions(connection, relay).catch(() => [])),
-    ...(await describePauses(ledger).catch(() => [])),
+    ...(await describePauses(ledger, retryAdvice).catch(() => [])),
     ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
   ]
 

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { pauseKey } from '../../../src/ledger/format/items.ts'
 import { pause, resume } from '../../../src/ops/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
@@ -61,7 +62,7 @@ it.each(['shop/ship', 'shop'])(
 
     expect(await writeAndWait()).toMatch(
       new RegExp(
-        `hidden\\)\\.\\nThe ${name === 'shop' ? 'consumer' : 'handler'} ${name} is paused by ann\\n.*call resume.*aws\\.advanceTime`,
+        `hidden\\)\\.\\nThe ${name === 'shop' ? 'consumer' : 'handler'} ${name} is paused by ann\\n.*call resume.*\\n.*aws\\.advanceTime`,
       ),
     )
     expect(ship).not.toHaveBeenCalled()
@@ -77,7 +78,9 @@ it('the timeout error of `aws.idle()` names a pause that the handler has set its
   const { writeAndWait } = await openShop(() => {
     throw retryLater({ seconds: 3600, all: true, reason: 'down' })
   })
-  expect(await writeAndWait()).toMatch(/shop\/ship has paused itself with retryLater.*lets event .* down/s)
+  const message = await writeAndWait()
+  expect(message).toMatch(/shop\/ship has paused itself with retryLater.*lets event .* down/s)
+  expect(message.match(/advanceTime/g)).toHaveLength(1)
 })
 
 it('the timeout error of `aws.idle()` names no pause that has ended, or that belongs to `runHandler`', async () => {
@@ -94,4 +97,31 @@ it('the timeout error of `aws.idle()` names no pause that has ended, or that bel
   const message = await writeAndWait()
   expect(message).toContain('lets event')
   expect(message).not.toContain('pause')
+})
+
+it('the timeout error of `aws.advanceTime()` names a pause, and does not advise itself', async () => {
+  const { aws, writeAndWait } = await openShop(() => {})
+  await pause(aws.system(), { name: 'shop', by: 'ann' })
+  await writeAndWait()
+
+  await expect(aws.advanceTime(100 * HOUR, { timeoutMs: 1 })).rejects.toThrow(/shop is paused by ann\n.*call resume.*$/)
+})
+
+it('the timeout error of `aws.idle()` names a failing handler even if the pauses cannot be read', async () => {
+  const { aws, writeAndWait } = await openShop(() => {
+    throw retryLater({ seconds: 3600 })
+  })
+  await writeAndWait()
+  let refused = 0
+  aws.dynamo.middlewareStack.add(
+    (next) => (args) => {
+      if (!JSON.stringify(args.input).includes(JSON.stringify(pauseKey('').pk))) return next(args)
+      refused += 1
+      return Promise.reject(new Error('refused'))
+    },
+    { step: 'initialize' },
+  )
+
+  await expect(aws.idle({ timeoutMs: 1 })).rejects.toThrow('lets event')
+  expect(refused).toBe(1)
 })
