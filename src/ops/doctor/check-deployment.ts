@@ -206,7 +206,7 @@ function checkSweeps({ names, outboxTable, sweptAt, now }: Deployment): readonly
       property: 'TransactionalOutbox (its schedule)',
       ...shellFix(
         'aws scheduler list-schedules --query "Schedules[].[Name,State]"',
-        'after a first deployment, wait two minutes. Otherwise read its log for an error, and recreate its schedule if that is missing from',
+        'after a first deployment, wait two minutes. Otherwise read its log (see "SweeperErrors" in docs/operate/runbook.md), and recreate its schedule if that is missing from',
       ),
     },
   ]

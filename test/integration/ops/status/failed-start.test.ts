@@ -128,6 +128,18 @@ describe('if a function stops starting while an event waits', () => {
     expect(causes[0]?.shell).toMatch(logOf('c'))
   })
 
+  it('the command reads half an hour if its own queue is empty', async () => {
+    const { shop, read } = openShop({ consumers: ['c', 'd'] })
+    shop.handle = putOff(60)
+    await shop.order(['a'])
+    shop.skip(15 * MINUTE)
+    shop.queue.purge()
+
+    const [late] = ofKind((await read()).json, 'late')
+    const [, from, to] = /--start-time (\d+) --end-time (\d+)/.exec(late?.text ?? '') ?? []
+    expect(Number(to) - Number(from)).toBe(30 * MINUTE)
+  })
+
   it('each consumer gets the command for its own function', async () => {
     const { shop, read } = openShop({ consumers: ['c', 'd'] })
     shop.handle = putOff(60)
@@ -139,17 +151,26 @@ describe('if a function stops starting while an event waits', () => {
     expect(causes[0]?.details).toEqual([expect.stringMatching(logOf('c')), expect.stringMatching(logOf('d'))])
   })
 
-  it('there is no command if a worker has the same name', async () => {
-    const { shop, read } = openShop()
+  it.each([
+    ['no command if a worker has the same name', 'c', undefined, /read its log$/],
+    ['a command beside a worker of another name', 'other', undefined, logOf('c')],
+    [
+      'a command beside a record of that name from another queue',
+      'c',
+      'http://sqs.invalid/000000000000/d.fifo',
+      logOf('c'),
+    ],
+  ])('there is %s', async (_, name, queueUrl, expected) => {
+    const { shop, read } = openShop({ consumers: ['c', 'd'] })
     shop.handle = putOff(60)
     await shop.order(['a'])
-    const outline = { name: 'c', handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
+    const outline = { name, handlers: [{ name: 'pay', types: ['order.placed'] }], ignore: [] }
     const ledger = { client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
-    await createManifests(ledger, 86_400)({ outline, version: 'of-a-worker' })
+    await createManifests(ledger, 86_400)({ outline, version: 'other', ...(queueUrl && { queueUrl }) })
     shop.skip(15 * MINUTE)
 
     const [late] = ofKind((await read()).json, 'late')
-    expect(late?.text).toMatch(/read its log$/)
+    expect(late?.text).toMatch(expected)
   })
 
   it('there is no command if two consumers can have the handler', async () => {
