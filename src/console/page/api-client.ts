@@ -107,6 +107,7 @@ export function useApi<Name extends keyof ApiResponses>(
       // Wait at least as long as the last request took. Under `dev`, the console's server shares the CPU with the
       // handlers, so fast polling of a slow endpoint would slow them down.
       const rest = Math.max(every ?? 0, performance.now() - begun)
+      clearTimeout(timer)
       if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
     }
 

@@ -17,7 +17,7 @@ const WITH_ADVICE: Deployment = {
   reservations: [{ name: 'shop-handlers', reserved: 0 }],
   consumers: [{ ...consumer, queue: queue('shop.fifo', { redrive, messages: 0 }) }],
 }
-const RETURN_TO_TAB = `document.dispatchEvent(new Event('visibilitychange'))`
+const CHANGE_VISIBILITY = `document.dispatchEvent(new Event('visibilitychange'))`
 
 /** Serves a shop whose status finds nothing. */
 async function serveSoundShop(server: Partial<ConsoleOptions>, readOldestMessage = async () => 0) {
@@ -66,7 +66,7 @@ export async function repairMapping(page: Page): Promise<void> {
 
   deployment = DISABLED
   for (let returns = 0; returns < 3; returns += 1) {
-    const status = await holdRequest(page, 'status', () => page.evaluate(RETURN_TO_TAB))
+    const status = await holdRequest(page, 'status', () => page.evaluate(CHANGE_VISIBILITY))
     await answer(page, status, { response: await status.fetch() })
   }
   assert.equal(reads, 1)
@@ -74,6 +74,8 @@ export async function repairMapping(page: Page): Promise<void> {
   await banner(page, '.bad', 'The deployment has 1 problem')
   assert.equal(reads, 2)
 
+  let mapReads = 0
+  page.on('request', (request) => (mapReads += Number(request.url().includes('/api/map'))))
   await checkAgain(WITH_WARNING)
   await banner(page, '.warning', 'The deployment has 1 problem')
   await checkAgain(WITH_ADVICE)
@@ -83,6 +85,7 @@ export async function repairMapping(page: Page): Promise<void> {
   await banner(page, '.warning', 'not everything was checked')
   await checkAgain(sound)
   await banner(page, '.good', 'Nothing needs attention')
+  assert.equal(mapReads, 0)
 
   await page.route('**/api/map?*', (route) => route.fulfill({ status: 502, json: { error: 'No map' } }), { times: 1 })
   await page.reload()
@@ -91,6 +94,22 @@ export async function repairMapping(page: Page): Promise<void> {
   await checkAgain(sound)
   await banner(page, '.good', 'Nothing needs attention')
   say('the banner is not green while the page shows an error, and a repair clears it')
+}
+
+/** The operator returns to the tab while it reads the deployment, and then hides it. */
+export async function hideTab(page: Page): Promise<void> {
+  await using shop = await serveSoundShop({ deployment: async () => sound })
+  await page.clock.install()
+  const slow = await holdRequest(page, 'findings', () => page.goto(shop.url()))
+  await page.evaluate(CHANGE_VISIBILITY)
+  await slow.continue()
+  await banner(page, '.good', 'Nothing needs attention')
+
+  await page.evaluate(`Object.defineProperty(document, 'hidden', { value: true }); ${CHANGE_VISIBILITY}`)
+  await page.evaluate('window.asked = []; window.fetch = (url) => new Promise(() => asked.push(url)); undefined')
+  await page.clock.runFor(12 * MINUTE)
+  assert.deepEqual(await page.evaluate('asked'), [])
+  say('a hidden tab reads nothing')
 }
 
 /** Lambda has received a batch, but the consumer's module throws while it loads. */

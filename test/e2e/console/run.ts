@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import { leadToLog, repairMapping } from './banner.ts'
+import { hideTab, leadToLog, repairMapping } from './banner.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
 import { followEveryLink } from './large-table.ts'
@@ -51,6 +51,7 @@ const SCENES = [
   repairPurge,
   failAgain,
   repairMapping,
+  hideTab,
   leadToLog,
 ]
 
