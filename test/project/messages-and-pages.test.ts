@@ -38,6 +38,7 @@ const REFERENCED: readonly string[] = [
   `${RUNBOOK}#a-call-may-have-succeeded`,
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
   `${RUNBOOK}#later-events`,
+  `${RUNBOOK}#sweepererrors`,
   `${RUNBOOK}#verifierlate`,
   'docs/reference/deployment.md#invoke-an-alias',
   'docs/reference/deployment.md#renames-and-moves',
