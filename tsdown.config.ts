@@ -4,23 +4,35 @@ import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
 
 const BUILT_INS = join(import.meta.dirname, 'src/base/built-ins.ts')
 
+const ENTRIES = {
+  index: 'src/index.ts',
+  relay: 'src/relay/index.ts',
+  'event-bridge': 'src/destination/publishers/event-bridge-publisher.ts',
+  'event-bridge-v2': 'src/destination/publishers/event-bridge-v2-publisher.ts',
+  sns: 'src/destination/publishers/sns-publisher.ts',
+  consumer: 'src/consumer/index.ts',
+  worker: 'src/worker/index.ts',
+  ops: 'src/ops/index.ts',
+  testing: 'src/testing/index.ts',
+  functions: 'functions/index.ts',
+  middy: 'functions/middleware.ts',
+  cdk: 'cdk/index.ts',
+}
+
+/** Leads each import of this package to its source. An alias also matches subpaths, so the main entry comes last. */
+const OWN_SOURCES = Object.fromEntries(
+  Object.entries(ENTRIES)
+    .toReversed()
+    .map(([name, file]) => [
+      name === 'index' ? 'dynamodb-outbox' : `dynamodb-outbox/${name}`,
+      join(import.meta.dirname, file),
+    ]),
+)
+
 export default defineConfig([
   /** The library: each entry as an ES module and as CommonJS, with types for both. */
   {
-    entry: {
-      index: 'src/index.ts',
-      relay: 'src/relay/index.ts',
-      'event-bridge': 'src/relay/publishers/event-bridge-publisher.ts',
-      'event-bridge-v2': 'src/relay/publishers/event-bridge-v2-publisher.ts',
-      sns: 'src/relay/publishers/sns-publisher.ts',
-      consumer: 'src/consumer/index.ts',
-      worker: 'src/worker/index.ts',
-      ops: 'src/ops/index.ts',
-      testing: 'src/testing/index.ts',
-      functions: 'functions/index.ts',
-      middy: 'functions/middleware.ts',
-      cdk: 'cdk/index.ts',
-    },
+    entry: ENTRIES,
     format: ['esm', 'cjs'],
     target: 'node22',
     platform: 'node',
@@ -54,7 +66,7 @@ export default defineConfig([
       'register-tsx': 'src/console/loader/register-tsx.ts',
     },
     // The demo runs the sample on these sources, even if another version is installed in its folder.
-    alias: { 'dynamodb-outbox': join(import.meta.dirname, 'test/support/sources') },
+    alias: OWN_SOURCES,
     format: 'esm',
     target: 'node22',
     platform: 'node',

@@ -12,7 +12,7 @@ const QUICK = [
 
 /** What `npm run coverage` measures: the code that runs in producers, relay, consumers and workers. */
 const IN_PRODUCTION = [
-  'src/{base,deployment,aws,event,table,old-formats,outbox,dispatch,relay,ledger,handler,consumer,worker}/**/*.ts',
+  'src/{base,deployment,aws,event,message,table,transaction,outbox,destination,dispatch,relay,ledger,handler,consumer,worker}/**/*.ts',
   'functions/**/*.ts',
 ]
 const BUILD_SCRIPTS = ['functions/{build,bundle,bundled-packages,sizes}.ts']

@@ -1,7 +1,7 @@
 import { propertyOf } from '../src/base/errors.ts'
+import { createEventBridgeV2Publisher } from '../src/destination/publishers/event-bridge-v2-publisher.ts'
+import { createSnsPublisher } from '../src/destination/publishers/sns-publisher.ts'
 import type { InvocationContext, StreamEvent } from '../src/relay/index.ts'
-import { createEventBridgeV2Publisher } from '../src/relay/publishers/event-bridge-v2-publisher.ts'
-import { createSnsPublisher } from '../src/relay/publishers/sns-publisher.ts'
 import { createFunctions, type StreamResponse, type SweepReport } from './index.ts'
 
 /**

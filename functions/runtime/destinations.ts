@@ -3,8 +3,8 @@ import { clientSettings } from '../../src/aws/client-settings.ts'
 import { createSqsClient } from '../../src/aws/sqs-client.ts'
 import { invalidSetting } from '../../src/base/options.ts'
 import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
+import { createEventBridgePublisher } from '../../src/destination/publishers/event-bridge-publisher.ts'
 import { createSqsPublisher, type Publisher, type Route } from '../../src/relay/index.ts'
-import { createEventBridgePublisher } from '../../src/relay/publishers/event-bridge-publisher.ts'
 
 /**
  * Maps each `kind` of destination to a factory for its publisher. The factory receives the settings that the CDK

@@ -2,7 +2,7 @@ import { isClockSkew } from '../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-operation.ts'
 import { isKeyReason, UNUSABLE_KEY } from '../aws/unusable-key.ts'
 import { errorName, isOutboxError, OutboxError } from '../base/errors.ts'
-import { classifyError, TOO_LARGE } from '../outbox/failures/classify-error.ts'
+import { classifyError, TOO_LARGE } from '../transaction/failures/classify-error.ts'
 import { ProfileError } from './profile-failure.ts'
 
 /**

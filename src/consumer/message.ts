@@ -5,11 +5,11 @@ import { parseTime } from '../base/time.ts'
 import { toNumber } from '../base/to-number.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
 import { type Event, sourceQualifiedId, uniqueId } from '../event/event.ts'
+import { roundFrom } from '../event/hashed-id.ts'
 import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
-import type { Envelope } from '../handler/define/envelope.ts'
-import { roundFrom } from '../old-formats/hashed-id.ts'
-import { eventOf, type ForeignEvent, unwrapBody } from './formats.ts'
+import type { Envelope } from '../message/envelope.ts'
+import { eventOf, type ForeignEvent, unwrapBody } from '../message/formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'
 
 /** One message of a batch. */
@@ -191,11 +191,6 @@ function usableAttributes(all: SqsRecord['messageAttributes'] | undefined): Reco
 }
 
 const BAD_RERUN = { ok: false, reason: 'the outbox attribute names too many handlers, or an invalid one' } as const
-
-/** Parses the event in a message body, using the default consumer options. */
-export function readContent(body: string): DecodedBody {
-  return unwrapBody(body).content
-}
 
 /**
  * Whether a record comes straight from a service such as SNS or S3, which would take the consumer's response for a

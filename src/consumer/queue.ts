@@ -1,5 +1,4 @@
-import type { SqsRecord } from '../handler/define/envelope.ts'
-import type { SqsAttribute } from '../ledger/format/letter.ts'
+import type { SqsAttribute, SqsRecord } from '../message/envelope.ts'
 
 /**
  * The parts of Lambda's SQS event that a consumer reads. `SQSEvent` from `@types/aws-lambda` is assignable to this

@@ -2,6 +2,7 @@ import { runAttempt } from '../handler/attempt.ts'
 import type { Registry } from '../handler/define/registry.ts'
 import { earlyDeadLetterJob, type Job } from '../handler/task/jobs.ts'
 import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task/task.ts'
+import { MAX_RETENTION_FRACTION } from '../message/retention.ts'
 import type { Message } from './message.ts'
 
 /*
@@ -18,12 +19,6 @@ type Delivery = {
   readonly message: Pick<Message, 'sentAt' | 'receiveCount'>
   readonly groupState: { isTooSlow: boolean }
 }
-
-/**
- * The fraction of the queue's retention period after which an unfinished event is dead-lettered. The remainder (17
- * hours of 14 days) leaves time to process the messages behind it.
- */
-export const MAX_RETENTION_FRACTION = 0.95
 
 const endOfWaiting = ({ retentionSeconds }: Retention, { sentAt }: WithSentAt): number =>
   sentAt + retentionSeconds * 1000 * MAX_RETENTION_FRACTION

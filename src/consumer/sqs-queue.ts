@@ -2,7 +2,6 @@ import {
   type BatchResultErrorEntry,
   ChangeMessageVisibilityBatchCommand,
   DeleteMessageBatchCommand,
-  type MessageAttributeValue,
   SendMessageCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
@@ -12,7 +11,8 @@ import { checkClient, readOptions } from '../base/options.ts'
 import { checkQueuePair, checkQueueUrl, isFifo } from '../base/queue-urls.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { VARIABLES } from '../deployment/settings.ts'
-import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
+import { toAttributes } from '../message/attributes.ts'
+import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {
   /**
@@ -118,20 +118,6 @@ function outcomeOf(failed: BatchResultErrorEntry | undefined): VisibilityOutcome
   const { Code = '', Message = '' } = failed
   if (/ReceiptHandleIsInvalid|MessageNotInflight/.test(Code)) return 'lost'
   return /InvalidParameterValue/.test(Code) && /receipt ?handle/i.test(Message) ? 'lost' : 'failed'
-}
-
-/** Converts message attributes from the format in Lambda's SQS event to the format of `SendMessage`. */
-export function toAttributes(
-  attributes: Readonly<Record<string, SqsAttribute>>,
-): Record<string, MessageAttributeValue> {
-  return Object.fromEntries(
-    Object.entries(attributes).map(([name, { dataType, stringValue, binaryValue }]) => [
-      name,
-      binaryValue === undefined || binaryValue === ''
-        ? { DataType: dataType, StringValue: stringValue }
-        : { DataType: dataType, BinaryValue: Buffer.from(binaryValue, 'base64') },
-    ]),
-  )
 }
 
 /**

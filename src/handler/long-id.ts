@@ -1,8 +1,8 @@
 import { type Event, uniqueId } from '../event/event.ts'
+import { MAX_COUNT } from '../event/hashed-id.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
-import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 
 /**
  * What the ledger knows about an event under the longer id (`source/id`) that an older release used. `done`: the

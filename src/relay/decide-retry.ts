@@ -1,6 +1,6 @@
+import { isDeniedByBus, isMisconfigured } from '../destination/failure-reasons.ts'
+import type { DestinationFacts } from '../destination/sender.ts'
 import type { RowKey } from '../table/row.ts'
-import { isDeniedByBus, isMisconfigured } from './failure-reasons.ts'
-import type { Fault } from './fault-history.ts'
 
 /** Why a row is still pending. */
 export type PendingReason =
@@ -15,17 +15,6 @@ export type PendingReason =
 
 /** A row that an invocation has left pending. */
 export type UnsettledRow = { readonly key: RowKey; readonly pendingReason: PendingReason }
-
-/** What one invocation knows about a destination. */
-export type DestinationFacts = {
-  readonly isQueue: boolean
-  readonly hasAnswered: boolean
-  /** The reasons for which its messages have failed in this invocation. */
-  readonly failures: readonly string[]
-  /** Whether its breaker is open or half-open. */
-  readonly isTripped: boolean
-  readonly fault: Fault
-}
 
 export type RetryFacts = {
   /** Lambda retries only stream records. A failed hint would come back after minutes. */

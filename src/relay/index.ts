@@ -1,4 +1,3 @@
-export type { Attribute, RowImage } from '../table/read-row.ts'
 export {
   createPublisher,
   type OutgoingMessage,
@@ -6,10 +5,11 @@ export {
   type PublisherOptions,
   type PublishOutcome,
   type Route,
-} from './destinations.ts'
+} from '../destination/destinations.ts'
+export { createSqsPublisher, type SqsPublisherOptions } from '../destination/publishers/sqs-publisher.ts'
+export type { Attribute, RowImage } from '../table/read-row.ts'
 export type { HintQueues } from './hints/hint.ts'
 export { createSqsHints, type SqsHintsOptions } from './hints/sqs-hints.ts'
-export { createSqsPublisher, type SqsPublisherOptions } from './publishers/sqs-publisher.ts'
 export { createRelay, type Relay } from './relay.ts'
 export type { RelayOptions } from './run.ts'
 export type { InvocationContext, StreamEvent, StreamRecord, StreamResponse } from './stream-record.ts'

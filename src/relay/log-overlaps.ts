@@ -1,6 +1,6 @@
 import { safeInstruments } from '../base/telemetry.ts'
 import { overlappingNames } from '../deployment/overlapping-routes.ts'
-import { compileRoutes, namesByFifoResource } from './destinations.ts'
+import { compileRoutes, namesByFifoResource } from '../destination/destinations.ts'
 import type { RelayOptions } from './run.ts'
 
 const OVERLAP =

@@ -6,13 +6,7 @@ import { checkClient, checkOptions, checkRange, invalidSetting } from '../base/o
 import { type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
-import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
-import { createDispatchRun, type Destination } from '../dispatch/run.ts'
-import { parseRow, type RegionFilter } from '../table/read-row.ts'
-import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
-import type { RowStore } from '../table/row-store.ts'
-import { type Breaker, createBreaker, probeIfAllOpen } from './breaker.ts'
-import type { UnsettledRow } from './decide-retry.ts'
+import { type Breaker, createBreaker, probeIfAllOpen } from '../destination/breaker.ts'
 import {
   compileRoutes,
   createSentTo,
@@ -20,11 +14,17 @@ import {
   outgoingMessage,
   type Route,
   type Routing,
-} from './destinations.ts'
+} from '../destination/destinations.ts'
+import { createSender, type Sender } from '../destination/sender.ts'
+import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
+import { createDispatchRun, type Destination } from '../dispatch/run.ts'
+import { parseRow, type RegionFilter } from '../table/read-row.ts'
+import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
+import type { RowStore } from '../table/row-store.ts'
+import type { UnsettledRow } from './decide-retry.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
 import type { HintingRun } from './hints/send-hints.ts'
 import { classOf } from './interleave.ts'
-import { createSender, type Sender } from './sender.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
 export type RelayOptions = {

@@ -1,5 +1,5 @@
 import { sha256 } from '../event/event.ts'
-import { hashedId } from '../event/legacy-id.ts'
+import { hashedId } from '../event/hashed-id.ts'
 import { isName } from '../event/validate.ts'
 import type { ExpectedRow } from './guard.ts'
 import {

@@ -2,7 +2,7 @@ import { type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/dec
 import { type AppFacts, findGaps, type KnownTable, type OwnParts } from '../deployment/gaps.ts'
 import type { Handler } from '../handler/define/handler.ts'
 import type { Committed, Reporter } from '../handler/task/local-report.ts'
-import { repeatableWarning } from '../outbox/transact/local-watch.ts'
+import { repeatableWarning } from '../transaction/send/local-watch.ts'
 
 /**
  * Observes an app under the `dev` command or the test kit, and warns about misconfigurations ("gaps") that would only

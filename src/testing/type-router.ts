@@ -9,7 +9,7 @@ import {
   type PublishOutcome,
   type Route,
   type Routing,
-} from '../relay/destinations.ts'
+} from '../destination/destinations.ts'
 import type { GapWatch } from './gap-watch.ts'
 
 /**

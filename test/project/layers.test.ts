@@ -12,10 +12,12 @@ const LAYERS = [
   'src/deployment',
   'src/aws',
   'src/event',
+  'src/message',
   'src/table',
-  'src/old-formats',
   'cdk',
+  'src/transaction',
   'src/outbox',
+  'src/destination',
   'src/dispatch',
   'src/relay',
   'src/ledger',
@@ -39,18 +41,13 @@ const OPS = 'store wiring stored-messages find pause show dead-letters replay fo
   ' ',
 )
 
-/**
- * The folder with the adapters for deprecated names. It belongs to no layer, and within `src` only entry points import
- * it.
- */
-const DEPRECATED = 'src/deprecated'
-
 /** For each folder, the folders that it must not import even though the layer order would allow it. */
 const APART: Readonly<Record<string, readonly string[]>> = {
-  'src/ledger': ['src/dispatch', 'src/relay'],
-  'src/handler': ['src/dispatch', 'src/relay'],
-  'src/consumer': ['src/dispatch', 'src/relay'],
-  'src/worker': ['src/relay', 'src/consumer'],
+  'src/ledger': ['src/outbox', 'src/destination', 'src/dispatch', 'src/relay'],
+  'src/handler': ['src/destination', 'src/dispatch', 'src/relay'],
+  'src/consumer': ['src/destination', 'src/dispatch', 'src/relay'],
+  'src/worker': ['src/destination', 'src/relay', 'src/consumer'],
+  'src/ops': ['src/relay', 'src/consumer'],
 }
 
 /**
@@ -63,18 +60,17 @@ const all = await readImports()
 const inner = all.filter((one) => /\.tsx?$/.test(one.to) && !isEntry(one.from))
 const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `${from} imports ${to}`)
 
-it('every folder in src, except deprecated/, is assigned to an architecture layer', async () => {
+it('every folder in src is assigned to an architecture layer', async () => {
   const names = (await readdir(new URL('../../src', import.meta.url))).map((name) => `src/${name}`)
-  const expected = ['src/index.ts', DEPRECATED, ...LAYERS.filter((layer) => layer.startsWith('src/'))]
+  const expected = ['src/index.ts', ...LAYERS.filter((layer) => layer.startsWith('src/'))]
   expect(names.sort(), 'Add the folder to LAYERS in this file').toEqual(expected.sort())
 })
 
 it('no folder imports from a higher architecture layer', () => {
-  const layered = inner.filter(({ from }) => layerOf(from) !== DEPRECATED)
-  expect(new Set(layered.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
+  expect(new Set(inner.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
   const place = (file: string): number => LAYERS.indexOf(layerOf(file))
   expect(
-    linesOf(layered.filter(({ from, to }) => place(from) < place(to))),
+    linesOf(inner.filter(({ from, to }) => place(from) < place(to))),
     'Move the shared code to a lower layer, or pass it as an argument',
   ).toEqual([])
 })
@@ -88,18 +84,10 @@ it('within src/ops, no subfolder imports from a higher layer', () => {
   ).toEqual([])
 })
 
-it('consumers and workers never import relay code, and workers never import consumer code', () => {
+it('producer, relay, consumer, worker and operations share code only through lower folders', () => {
   expect(
     linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to)))),
-    'Move the shared code to src/dispatch or src/handler',
-  ).toEqual([])
-})
-
-it("only the package's entry points import from src/deprecated", () => {
-  const outside = inner.filter(({ from }) => from.startsWith('src/') && layerOf(from) !== DEPRECATED)
-  expect(
-    linesOf(outside.filter(({ to }) => layerOf(to) === DEPRECATED)),
-    'Import the replacement of the deprecated name',
+    'Move the shared code to a folder that both may import',
   ).toEqual([])
 })
 

@@ -53,7 +53,7 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
 /** Files that resemble those in `BAD`, but that the linter must accept. */
 const GOOD: Readonly<Record<string, string>> = {
   'src/event/identity.ts': `import { OutboxError } from '../errors.ts'\nexport const a = () => new OutboxError()`,
-  'src/relay/publishers/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
+  'src/destination/publishers/sqs-publisher.ts': `import { SQSClient } from '@aws-sdk/client-sqs'\nexport const c = () => new SQSClient()`,
   'src/consumer/client-type.ts': `import type { SQSClient } from '@aws-sdk/client-sqs'\nexport type Client = SQSClient`,
   'src/base/clock.ts': 'export const systemClock = { now: Date.now, random: Math.random }',
   'src/consumer/awaits.ts': `

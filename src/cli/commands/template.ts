@@ -7,7 +7,7 @@ import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-tem
 import { deriveRoutes, describeShortTimeout, type RouteFilter } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers, patternsInRoutes } from '../../deployment/patterns.ts'
-import { type CheckedRoutes, NO_ROUTES, parameterOf } from '../../relay/publishers/written-routes.ts'
+import { type CheckedRoutes, NO_ROUTES, parameterOf } from '../../destination/publishers/written-routes.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'

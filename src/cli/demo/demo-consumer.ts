@@ -5,7 +5,7 @@ import { systemClock } from '../../base/clock.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../outbox/create-outbox.ts'
 import { connectLocalAws } from '../../testing/lambda/connection.ts'
 import { createChildClock } from './fast-forward.ts'
 

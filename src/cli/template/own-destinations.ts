@@ -6,7 +6,7 @@ import {
   type Kind,
   type NamedDestination,
   parameterOf,
-} from '../../relay/publishers/written-routes.ts'
+} from '../../destination/publishers/written-routes.ts'
 import type { Resource, Template } from './cloudformation.ts'
 import { placeholder } from './joined-json.ts'
 import type { PolicyDocument } from './repeat-policies.ts'

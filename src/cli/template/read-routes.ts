@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import { thrownReason } from '../../base/errors.ts'
 import { readTextFile } from '../../base/text-file.ts'
-import { type CheckedRoutes, readWrittenRoutes } from '../../relay/publishers/written-routes.ts'
+import { type CheckedRoutes, readWrittenRoutes } from '../../destination/publishers/written-routes.ts'
 import { type Io, usageError } from '../io.ts'
 import type { TemplateConsumer } from './consumer-part.ts'
 

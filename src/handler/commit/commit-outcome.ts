@@ -5,9 +5,9 @@ import { omitUndefined } from '../../base/members.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'
-import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
-import { gotNoResponse, wasRefused } from '../../outbox/failures/classify-error.ts'
-import type { ClientWrite } from '../../outbox/item-forms.ts'
+import type { CommitOutcome, CommitResult } from '../../transaction/commit.ts'
+import { gotNoResponse, wasRefused } from '../../transaction/failures/classify-error.ts'
+import type { ClientWrite } from '../../transaction/item-forms.ts'
 
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
 

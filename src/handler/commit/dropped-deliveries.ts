@@ -1,7 +1,7 @@
 import type { Logger } from '../../base/telemetry.ts'
 import { parseTime } from '../../base/time.ts'
 import type { NewEvent } from '../../event/event.ts'
-import type { CommitResult, EnqueuedEvent } from '../../outbox/commit.ts'
+import type { CommitResult, EnqueuedEvent } from '../../transaction/commit.ts'
 
 const USE_TIMER =
   'give it a `timer` and a `deliverAt` instead of a `key`, and cancel the old key in the same commit. Code that cancels the event must then cancel both the old key and the timer'

@@ -1,6 +1,6 @@
 import { parseTime } from '../../base/time.ts'
 import type { NewEvent } from '../../event/event.ts'
-import type { CommitResult } from '../../outbox/commit.ts'
+import type { CommitResult } from '../../transaction/commit.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import { warnOnce } from '../task/warn-once.ts'
 

@@ -1,4 +1,4 @@
-import { type CommitOutcome, type CommitRequest, RESEND_UNTIL, type TimedRequest } from '../../outbox/commit.ts'
+import { type CommitOutcome, type CommitRequest, RESEND_UNTIL, type TimedRequest } from '../../transaction/commit.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import { limitAfterStart, waitUntil } from '../timeout/request-limit.ts'
 import type { TimeLimit } from '../timeout/time-limit.ts'

@@ -1,7 +1,7 @@
 import { hookIn } from '../../base/lambda-context.ts'
 import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../../deployment/declaration.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
-import type { ClientWrite } from '../../outbox/item-forms.ts'
+import type { ClientWrite } from '../../transaction/item-forms.ts'
 
 /**
  * The test kit and the `dev` command observe a consumer through a callback on the Lambda context, and this is the

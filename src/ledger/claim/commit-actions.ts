@@ -1,6 +1,6 @@
 import { asUpdate, RETURN_STORED } from '../../aws/update.ts'
 import { formatSequence } from '../../event/event.ts'
-import type { InternalItem, InternalWrite } from '../../outbox/item-forms.ts'
+import type { InternalItem, InternalWrite } from '../../transaction/item-forms.ts'
 import { type Item, type ItemKey, ledgerRowKey, pageKey } from '../format/items.ts'
 import type { CommitEffects, NextPage } from '../format/ledger-row.ts'
 import { toSeconds } from '../store/dynamo-transactions.ts'

@@ -1,4 +1,5 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
+import type { SqsAttribute } from '../../message/envelope.ts'
 
 /** A complete SQS message, as the ledger saves it for a dead letter, or for an event that waits behind one. */
 export type Letter = {
@@ -9,13 +10,6 @@ export type Letter = {
   readonly queueArn: string
   /** When the message was sent to the queue, in epoch milliseconds. */
   readonly sentAt: number
-}
-
-export type SqsAttribute = {
-  readonly dataType: string
-  readonly stringValue?: string | undefined
-  /** The value of a binary attribute, Base64-encoded. */
-  readonly binaryValue?: string | undefined
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import { classifyError } from '../../outbox/failures/classify-error.ts'
+import { classifyError } from '../../transaction/failures/classify-error.ts'
 
 const WAITS_MS: readonly number[] = [200, 400, 800, 1600, 2000]
 

@@ -2,7 +2,7 @@ import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb
 import { marshalItem } from '../../aws/marshal.ts'
 import { asUpdate, type UpdateSpec } from '../../aws/update.ts'
 import { jitter } from '../../base/backoff.ts'
-import { classifyError } from '../../outbox/failures/classify-error.ts'
+import { classifyError } from '../../transaction/failures/classify-error.ts'
 import {
   type Hold,
   holdKey,

@@ -1,6 +1,6 @@
 import { dynamoReason } from '../../aws/unusable-key.ts'
 import { omitUndefined } from '../../base/members.ts'
-import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
+import { deniedAction } from '../../transaction/failures/explain-refusal.ts'
 
 /**
  * A ledger request got no response, or an ambiguous one. A write may still have been applied, which only rereading the

@@ -1,5 +1,5 @@
+import { roundFrom } from '../../event/hashed-id.ts'
 import { isActive, isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
-import { roundFrom } from '../../old-formats/hashed-id.ts'
 import { anyOf } from '../one-or-many.ts'
 import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'

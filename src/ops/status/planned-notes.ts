@@ -1,4 +1,4 @@
-import { MAX_RETENTION_FRACTION } from '../../consumer/retention.ts'
+import { MAX_RETENTION_FRACTION } from '../../message/retention.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, pluralize } from '../format.ts'
 import { rateText } from '../format-limits.ts'

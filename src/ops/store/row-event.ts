@@ -1,6 +1,6 @@
 import { type AttributeItem, plainItem } from '../../aws/marshal.ts'
-import { readContent } from '../../consumer/message.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
+import { readContent } from '../../message/formats.ts'
 import { readHistory } from '../../table/history.ts'
 import { keyOf, numberOf, type PendingRow, parseRow, type RowImage, textOf } from '../../table/read-row.ts'
 import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'

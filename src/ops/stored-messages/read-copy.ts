@@ -1,11 +1,11 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { omitUndefined } from '../../base/members.ts'
-import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
+import { roundFrom } from '../../event/hashed-id.ts'
 import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
 import type { Letter } from '../../ledger/format/letter.ts'
-import { roundFrom } from '../../old-formats/hashed-id.ts'
+import { readContent } from '../../message/formats.ts'
 
 /** The metadata that can be read from a DLQ message alone, without the ledger. */
 export type CopyFacts = {

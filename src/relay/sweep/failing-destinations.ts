@@ -1,6 +1,6 @@
+import { isMisconfigured } from '../../destination/failure-reasons.ts'
+import type { Sender } from '../../destination/sender.ts'
 import { type Heartbeat, nameInHeartbeat } from '../../table/heartbeat.ts'
-import { isMisconfigured } from '../failure-reasons.ts'
-import type { Sender } from '../sender.ts'
 
 type FailingDestinations = NonNullable<Heartbeat['failing']>
 

@@ -1,5 +1,5 @@
 import type { QueryInput } from '@aws-sdk/client-dynamodb'
-import { itemSize } from '../../outbox/check-transaction.ts'
+import { itemSize } from '../../transaction/check-transaction.ts'
 import { dynamoError, validationError } from './dynamo-errors.ts'
 import type { Expressions } from './dynamo-expressions.ts'
 import type { StoredTable, TableOrIndex } from './dynamo-table.ts'

@@ -1,5 +1,5 @@
 import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
-import { itemSize } from '../../outbox/check-transaction.ts'
+import { itemSize } from '../../transaction/check-transaction.ts'
 import { validationError } from './dynamo-errors.ts'
 import { compareTexts, type DynamoItem, definedNames, normalizeItem, orderOf, valueText } from './dynamo-values.ts'
 

@@ -8,7 +8,7 @@ import type {
   TransactWriteItemsInput,
   UpdateItemInput,
 } from '@aws-sdk/client-dynamodb'
-import { itemSize } from '../../outbox/check-transaction.ts'
+import { itemSize } from '../../transaction/check-transaction.ts'
 import { type Action, actionOf, type StatementAction, statementOf } from './dynamo-actions.ts'
 import { dynamoError, isUnsupported, validationError } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'

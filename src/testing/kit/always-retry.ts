@@ -3,7 +3,7 @@ import { type CallOnce, setRepeater } from '../../handler/local-repeaters.ts'
 import type { HandlerEnd } from '../../handler/result/decide-result.ts'
 import type { Attempt, AttemptDependencies } from '../../handler/task/task.ts'
 import { cursorOf } from '../../ledger/format/state.ts'
-import type { CommitOutcome, Committer } from '../../outbox/commit.ts'
+import type { CommitOutcome, Committer } from '../../transaction/commit.ts'
 import { realSleep } from '../real-time.ts'
 import { isOfRunHandler } from './run-handler.ts'
 

@@ -1,11 +1,11 @@
 import { invalidSetting } from '../../base/options.ts'
 import { isFifo } from '../../base/queue-urls.ts'
-import { createPublisher, type OutgoingMessage, type Publisher, type Route } from '../../relay/destinations.ts'
-import { createBusEntryBuilder, faultOf } from '../../relay/publishers/event-bridge-entry.ts'
-import { messageBytes } from '../../relay/publishers/message-attributes.ts'
-import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES } from '../../relay/publishers/sns-entry.ts'
-import { createSqsEntryBuilder, MAX_REQUEST_BYTES } from '../../relay/publishers/sqs-publisher.ts'
-import type { CheckedRoutes, Kind, NamedDestination } from '../../relay/publishers/written-routes.ts'
+import { createPublisher, type OutgoingMessage, type Publisher, type Route } from '../../destination/destinations.ts'
+import { createBusEntryBuilder, faultOf } from '../../destination/publishers/event-bridge-entry.ts'
+import { messageBytes } from '../../destination/publishers/message-attributes.ts'
+import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES } from '../../destination/publishers/sns-entry.ts'
+import { createSqsEntryBuilder, MAX_REQUEST_BYTES } from '../../destination/publishers/sqs-publisher.ts'
+import type { CheckedRoutes, Kind, NamedDestination } from '../../destination/publishers/written-routes.ts'
 import { entryFault, requestFault } from '../fake-event-bridge.ts'
 
 // Declared here, so that the test kit's types need neither the SNS client nor the EventBridge client.

@@ -19,9 +19,9 @@ import {
 import { brokenRules, ROUTES_RULES } from '../../../cdk/rules.ts'
 import { connectRoutes } from '../../../functions/runtime/destinations.ts'
 import { readRelaySettings, relayEnvironment } from '../../../src/deployment/settings.ts'
-import { compileRoutes } from '../../../src/relay/destinations.ts'
-import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
-import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
+import { compileRoutes } from '../../../src/destination/destinations.ts'
+import { createEventBridgeV2Publisher } from '../../../src/destination/publishers/event-bridge-v2-publisher.ts'
+import { createSnsPublisher } from '../../../src/destination/publishers/sns-publisher.ts'
 import { createApp, synthesise } from '../../support/cdk/cdk.ts'
 
 const custom = (setting: object): OutboxDestination => ({ bind: () => setting as never })

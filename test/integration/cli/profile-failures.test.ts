@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { createCredentials } from '../../../src/cli/credentials.ts'
-import { classifyError } from '../../../src/outbox/failures/classify-error.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { classifyError } from '../../../src/transaction/failures/classify-error.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 
 const LIST = ['list', '--state', 'pending', '--outbox-table', 'outbox']

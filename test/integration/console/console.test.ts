@@ -2,7 +2,7 @@ import { request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningConsole, serveConsole } from '../../../src/console/serve.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { startTablesAndQueues, type TablesAndQueues } from '../../support/setups/tables-and-queues.ts'
 

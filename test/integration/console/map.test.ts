@@ -3,11 +3,11 @@ import { readDevMap } from '../../../src/console/views/dev-map.ts'
 import { declaredTypes } from '../../../src/deployment/declared-types.ts'
 import { pickOpsFields, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { startLossySystem } from '../../support/setups/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }

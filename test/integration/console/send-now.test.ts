@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { sendNow } from '../../../src/console/dev/send-now.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 
 const TIMER = { source: 'shop', timer: 'unpaid/17' }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../src/event/legacy-id.ts'
+import { hashedId } from '../../../src/event/hashed-id.ts'
 import { forget, listRetries, pause, resume } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, type Match, precededBy, refused, unanswered } from '../../support/faults/wire.ts'

@@ -6,7 +6,7 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
 import { memoryOf } from '../../../src/handler/task/memory.ts'
 import { createPauses } from '../../../src/ledger/pauses/dynamo-pauses.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createConsumerKit, FUNCTION_MS, START } from '../../support/setups/consumer-kit.ts'
 
 const hang = vi.fn(() => new Promise<never>(() => {}))

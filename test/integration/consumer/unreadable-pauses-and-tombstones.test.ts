@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, on, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { forget, listRetries, pause } from '../../../src/ops/index.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, refused } from '../../support/faults/wire.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { OutboxError } from '../../../src/base/errors.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
-import type { CommitOutcome } from '../../../src/outbox/commit.ts'
+import type { CommitOutcome } from '../../../src/transaction/commit.ts'
 import { proves } from '../../support/project/cases.ts'
 import { createConsumerKit, type FakeCommitter } from '../../support/setups/consumer-kit.ts'
 

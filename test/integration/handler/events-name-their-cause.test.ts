@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import type { NewEvent } from '../../../src/index.ts'
-import { itemSize } from '../../../src/outbox/check-transaction.ts'
+import { itemSize } from '../../../src/transaction/check-transaction.ts'
 import { START } from '../../support/setups/consumer-kit.ts'
 import { createFailureKit } from '../../support/setups/failure-kit.ts'
 

@@ -3,7 +3,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import type { HandlerContext } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { addFaults, awsError, networkError } from '../../support/faults/faults.ts'
 

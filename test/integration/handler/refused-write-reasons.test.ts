@@ -7,7 +7,7 @@ import { type HandlerContext, on, permanentError } from '../../../src/consumer/i
 import { findUncertainRun } from '../../../src/ops/dead-letters/uncertain-runs.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { HOUR } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Publisher } from '../../../src/relay/destinations.ts'
+import type { Publisher } from '../../../src/destination/destinations.ts'
 import { keyOfRow, orderedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createFakeQueue } from '../../support/services/fake-queue.ts'
 import { createRelayWorld } from '../../support/setups/relay-world.ts'

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { outgoingMessage } from '../../../src/destination/destinations.ts'
 import { sha256 } from '../../../src/event/event.ts'
-import { outgoingMessage } from '../../../src/relay/destinations.ts'
 import { type Attribute, parseRow, type RowImage } from '../../../src/table/read-row.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'

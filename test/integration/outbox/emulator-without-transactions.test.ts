@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import { createLedger, processOnce } from '../../../src/consumer/index.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { type ThroughOptions, through } from '../../support/faults/through.ts'

@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { testClock } from '../../support/clock.ts'
 import { awsError, networkError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'

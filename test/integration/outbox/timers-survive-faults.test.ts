@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { HOUR } from '../../support/durations.ts'
 import { asks, atEachRequest, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'

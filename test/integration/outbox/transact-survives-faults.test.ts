@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { MAX_TRIES } from '../../../src/outbox/transact/commit-transaction.ts'
+import { MAX_TRIES } from '../../../src/transaction/send/commit-transaction.ts'
 import { awsError, type Fault, networkError, transactionCanceled } from '../../support/faults/faults.ts'
 import { proves } from '../../support/project/cases.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'

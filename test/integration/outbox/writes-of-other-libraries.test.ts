@@ -13,10 +13,10 @@ import { Table as ToolboxTable } from 'dynamodb-toolbox/table'
 import { Entity as ElectroEntity } from 'electrodb'
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
 import type { Commit } from '../../../src/handler/define/handler.ts'
-import type { ClientWrite, DocumentWrite } from '../../../src/outbox/item-forms.ts'
-import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox, type Outbox } from '../../../src/outbox/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import type { ClientWrite, DocumentWrite } from '../../../src/transaction/item-forms.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 
 let dynamo: TestDynamo

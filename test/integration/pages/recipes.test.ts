@@ -12,7 +12,7 @@ import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts
 import { createOutbox } from '../../../src/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { forget, redrive } from '../../../src/ops/index.ts'
-import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
+import { nativeClient } from '../../../src/transaction/dynamo-session.ts'
 import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'

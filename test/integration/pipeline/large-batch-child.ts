@@ -1,7 +1,7 @@
 import { json } from 'node:stream/consumers'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
 import type { StreamEvent } from '../../../src/relay/stream-record.ts'
 import { peakKilobytes } from '../../support/peak-memory.ts'

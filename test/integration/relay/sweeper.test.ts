@@ -1,7 +1,7 @@
 import { type AttributeValue, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { forEachConcurrently } from '../../../src/base/pool.ts'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import type { RowImage } from '../../../src/table/read-row.ts'

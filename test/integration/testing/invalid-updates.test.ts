@@ -3,8 +3,8 @@ import { Entity } from 'electrodb'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { describeInvalidUpdate } from '../../../src/outbox/transact/invalid-updates.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import { describeInvalidUpdate } from '../../../src/transaction/send/invalid-updates.ts'
 
 const aws = await startLocalAws({ tables: { shop: ['pk', 'sk'] } })
 const documentClient = DynamoDBDocumentClient.from(aws.dynamo)

@@ -1,6 +1,6 @@
 import type { NewEvent } from '../../../src/index.ts'
-import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../../src/table/definition.ts'
+import { itemSize } from '../../../src/transaction/check-transaction.ts'
 import { byteMonths, MAPPING_REQUESTS, type PerEvent, payloadRequests, peers, usdPerMillion } from './bill.ts'
 import { createClients } from './clients.ts'
 import { startEngine } from './engine.ts'

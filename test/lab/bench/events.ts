@@ -1,9 +1,9 @@
 import { type AttributeValue, BatchWriteItemCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../../src/aws/marshal.ts'
 import { sha256 } from '../../../src/event/event.ts'
-import { buildRow } from '../../../src/outbox/plan-attempt.ts'
 import { rowKey } from '../../../src/table/row.ts'
 import { type StreamImage, type StreamRecord, streamRecord } from '../../../src/testing/index.ts'
+import { buildRow } from '../../../src/transaction/plan-attempt.ts'
 import { eventId, type Identity } from '../../support/identity.ts'
 
 export type Item = Readonly<Record<string, AttributeValue>>

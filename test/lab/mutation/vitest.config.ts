@@ -6,12 +6,14 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  * `test/unit` or `test/integration`.
  *
  * A run ends at the first test that fails, so fast tests come first. Tests with large volumes or whole processes are
- * left out, because they take too long for each change. So `src/old-formats` is not mutated: most of its tests are
- * upgrade tests.
+ * left out, because they take too long for each change.
  */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
-  event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/producer/event-survives'],
+  event: ['event/', 'transaction/', 'outbox/', 'misuse', 'hostile/data', 'model/producer/event-survives'],
   table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'dispatch/'],
+  message: ['message/', 'consumer/', 'hostile/records'],
+  transaction: ['transaction/', 'outbox/', 'misuse', 'contract/row-', 'hostile/data'],
+  destination: ['destination/', 'relay/', 'contract/publisher', 'hostile/publishers', 'model/pipeline/sender'],
   outbox: ['outbox/', 'misuse', 'contract/row-', 'table/dynamo-create-', 'hostile/data', 'hostile/options'],
   dispatch: ['dispatch/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/relay/deep-tail'],
   relay: [

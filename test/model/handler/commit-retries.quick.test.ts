@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { Clock } from '../../../src/base/clock.ts'
 import type { OutboxError } from '../../../src/base/errors.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { cancellationError } from '../../../src/testing/dynamodb/dynamo-writes.ts'
 import { DAY } from '../../support/durations.ts'
 import { refusal } from '../simulator/faults.ts'

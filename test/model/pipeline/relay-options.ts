@@ -1,5 +1,5 @@
-import type { Publisher } from '../../../src/relay/destinations.ts'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import type { Publisher } from '../../../src/destination/destinations.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import type { RelayOptions } from '../../../src/relay/run.ts'
 import { hintsOf } from '../simulator/hints.ts'
 import type { Process } from '../simulator/process.ts'

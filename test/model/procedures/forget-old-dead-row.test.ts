@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { contains } from '../../support/setups/wired-shop.ts'

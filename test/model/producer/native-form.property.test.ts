@@ -4,9 +4,9 @@ import { unmarshall } from '@aws-sdk/util-dynamodb'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { unmarshalNative } from '../../../src/aws/marshal.ts'
-import { createSession } from '../../../src/outbox/dynamo-session.ts'
-import type { DocumentWrite } from '../../../src/outbox/item-forms.ts'
-import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
+import { createSession } from '../../../src/transaction/dynamo-session.ts'
+import type { DocumentWrite } from '../../../src/transaction/item-forms.ts'
 import { runs } from '../runs.ts'
 
 class Money {

@@ -1,7 +1,7 @@
 import type { Cancel, NewEvent } from '../../../src/event/event.ts'
 import { createOutbox, isOutboxError } from '../../../src/index.ts'
-import type { CommitRequest, CommitResult } from '../../../src/outbox/commit.ts'
 import { rowState } from '../../../src/table/row.ts'
+import type { CommitRequest, CommitResult } from '../../../src/transaction/commit.ts'
 import type { Item } from '../simulator/dynamo.ts'
 import type { Process } from '../simulator/process.ts'
 import type { Act, Setting } from '../simulator/search/scenario.ts'

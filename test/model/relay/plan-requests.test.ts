@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { planRequests } from '../../../src/relay/sender.ts'
+import { planRequests } from '../../../src/destination/sender.ts'
 import { proves } from '../../support/project/cases.ts'
 import { runs } from '../runs.ts'
 

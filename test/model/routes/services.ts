@@ -1,8 +1,8 @@
 import type { Clock } from '../../../src/base/clock.ts'
+import { createEventBridgePublisher } from '../../../src/destination/publishers/event-bridge-publisher.ts'
+import { createEventBridgeV2Publisher } from '../../../src/destination/publishers/event-bridge-v2-publisher.ts'
+import { createSnsPublisher } from '../../../src/destination/publishers/sns-publisher.ts'
 import { createPublisher, createSqsPublisher, type Publisher } from '../../../src/relay/index.ts'
-import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
-import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
-import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
 import { retryThrottled } from '../../support/faults/sdk-retry.ts'
 
 export type Kind = 'queue' | 'topic' | 'bus' | 'bus-v2' | 'webhook'

@@ -1,6 +1,6 @@
 import type { BatchExecuteStatementInput, BatchGetItemInput } from '@aws-sdk/client-dynamodb'
-import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import type { FakeTable } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { itemSize } from '../../../src/transaction/check-transaction.ts'
 import { chance } from './chance.ts'
 import { refusal } from './faults.ts'
 

@@ -1,7 +1,7 @@
 import type { AttributeValue, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../../src/base/clock.ts'
-import { itemSize } from '../../../src/outbox/check-transaction.ts'
 import type { FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { itemSize } from '../../../src/transaction/check-transaction.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { type Around, type Request, through } from '../../support/faults/through.ts'
 import { fastClient } from '../../support/services/fast-client.ts'

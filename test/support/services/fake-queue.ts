@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { Clock } from '../../../src/base/clock.ts'
-import type { OutgoingMessage, Publisher, PublishOutcome } from '../../../src/relay/destinations.ts'
+import type { OutgoingMessage, Publisher, PublishOutcome } from '../../../src/destination/destinations.ts'
 
 const DEDUPLICATION_MS = 5 * 60_000
 

@@ -1,5 +1,5 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
-import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { DAY, MINUTE } from '../durations.ts'
 import type { WiredShop } from './wired-shop.ts'

@@ -1,5 +1,5 @@
 import type { Logger, MetricKey } from '../../../src/base/telemetry.ts'
-import { compileRoutes, type Route } from '../../../src/relay/destinations.ts'
+import { compileRoutes, type Route } from '../../../src/destination/destinations.ts'
 import { type HintQueues, openHints } from '../../../src/relay/hints/hint.ts'
 import { relayBatch } from '../../../src/relay/relay.ts'
 import { beginRun, type RelayDeps } from '../../../src/relay/run.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
-import { type Collector, runWithCollector } from '../../../src/outbox/transact/collect.ts'
+import { type Collector, runWithCollector } from '../../../src/outbox/collect.ts'
 import { proves } from '../../support/project/cases.ts'
 
 const event = (key: string) => ({ source: 's', type: 't', key, data: null })

@@ -1,11 +1,6 @@
 import { expect, it } from 'vitest'
-import {
-  type DestinationFacts,
-  decideRetry,
-  type PendingReason,
-  type Retrier,
-  type RetryFacts,
-} from '../../../src/relay/decide-retry.ts'
+import type { DestinationFacts } from '../../../src/destination/sender.ts'
+import { decideRetry, type PendingReason, type Retrier, type RetryFacts } from '../../../src/relay/decide-retry.ts'
 
 const idle: DestinationFacts = { isQueue: true, hasAnswered: false, failures: [], isTripped: false, fault: 'none' }
 const healthy = { ...idle, hasAnswered: true }

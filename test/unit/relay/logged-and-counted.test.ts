@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { PublishOutcome } from '../../../src/relay/destinations.ts'
+import type { PublishOutcome } from '../../../src/destination/destinations.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'

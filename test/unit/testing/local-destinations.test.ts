@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { compileRoutes } from '../../../src/relay/destinations.ts'
-import { readWrittenRoutes } from '../../../src/relay/publishers/written-routes.ts'
+import { compileRoutes } from '../../../src/destination/destinations.ts'
+import { readWrittenRoutes } from '../../../src/destination/publishers/written-routes.ts'
 import { createLocalDestinations } from '../../../src/testing/kit/local-destinations.ts'
 
 function open(kind: string) {

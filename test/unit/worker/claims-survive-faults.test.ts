@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../src/event/legacy-id.ts'
+import { hashedId } from '../../../src/event/hashed-id.ts'
 import { writeTombstone } from '../../../src/ledger/operations/change-ledger-entry.ts'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'

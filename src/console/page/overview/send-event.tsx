@@ -1,6 +1,6 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { CommitResult } from '../../../outbox/commit.ts'
+import type { CommitResult } from '../../../transaction/commit.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import { fetchApi, postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'

@@ -1,6 +1,6 @@
 import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../../src/event/legacy-id.ts'
+import { hashedId } from '../../../../src/event/hashed-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
 import { type DiscardRelatedOptions, discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'

@@ -1,7 +1,7 @@
 import { type DynamoDBClient, PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshall } from '@aws-sdk/util-dynamodb'
 import { expect, it } from 'vitest'
-import { hashedId } from '../../../../src/event/legacy-id.ts'
+import { hashedId } from '../../../../src/event/hashed-id.ts'
 import { forget, type GroupView, type ShowGroupOptions, showGroup } from '../../../../src/ops/index.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
 import { deny } from '../../../support/faults/through.ts'

@@ -1,6 +1,6 @@
 import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../../src/event/legacy-id.ts'
+import { hashedId } from '../../../../src/event/hashed-id.ts'
 import { forget } from '../../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { ANN, LATER, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'

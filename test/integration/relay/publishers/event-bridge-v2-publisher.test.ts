@@ -9,8 +9,8 @@ import type {
   PutRawEventsResultEntry,
 } from '@aws-sdk/client-eventbridgev2'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { unwrapBody } from '../../../../src/consumer/formats.ts'
-import { createEventBridgeV2Publisher } from '../../../../src/relay/publishers/event-bridge-v2-publisher.ts'
+import { createEventBridgeV2Publisher } from '../../../../src/destination/publishers/event-bridge-v2-publisher.ts'
+import { unwrapBody } from '../../../../src/message/formats.ts'
 
 /** The CBOR codec that the EventBridge v2 client uses on the wire, loaded from the client's own dependencies. */
 const { cbor } = createRequire(import.meta.resolve('@aws-sdk/client-eventbridgev2'))('@smithy/core/cbor')

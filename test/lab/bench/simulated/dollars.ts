@@ -1,6 +1,6 @@
 import { VARIABLES } from '../../../../src/deployment/settings.ts'
 import { pause } from '../../../../src/ops/index.ts'
-import { itemSize } from '../../../../src/outbox/check-transaction.ts'
+import { itemSize } from '../../../../src/transaction/check-transaction.ts'
 import { ITEM_OVERHEAD, MONTH_DAYS, PRICES, ROW_DAYS } from '../bill.ts'
 import { type Setup, type System, simulate } from './system.ts'
 import { consumerQueues } from './wiring.ts'

@@ -1,8 +1,8 @@
 import type { TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../../../src/base/clock.ts'
-import { itemSize } from '../../../../src/outbox/check-transaction.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../../src/testing/index.ts'
+import { itemSize } from '../../../../src/transaction/check-transaction.ts'
 import { awsError } from '../../../model/simulator/faults.ts'
 import type { Item } from '../events.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { draftEvents } from '../../../../src/outbox/call.ts'
+import { draftEvents } from '../../../../src/transaction/call.ts'
 import { randomFor } from '../faults/decide-fault.ts'
 import { HANDLER_FAULTS, TYPES } from '../plan.ts'
 import { planTransaction } from './writer.ts'

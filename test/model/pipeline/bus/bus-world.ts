@@ -1,5 +1,5 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
-import { createEventBridgePublisher } from '../../../../src/relay/publishers/event-bridge-publisher.ts'
+import { createEventBridgePublisher } from '../../../../src/destination/publishers/event-bridge-publisher.ts'
 import type { RowImage } from '../../../../src/table/read-row.ts'
 import type { ServiceFault } from '../../../../src/testing/fake-client.ts'
 import { createFakeEventBridge } from '../../../../src/testing/fake-event-bridge.ts'

@@ -8,10 +8,10 @@ import {
   requiredVariable,
   VARIABLES,
 } from '../../../../src/deployment/settings.ts'
+import { createSnsPublisher } from '../../../../src/destination/publishers/sns-publisher.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
+import { createOutbox } from '../../../../src/outbox/create-outbox.ts'
 import { createRelay, createSqsHints, createSqsPublisher, type RelayOptions } from '../../../../src/relay/index.ts'
-import { createSnsPublisher } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../../../src/table/definition.ts'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
 import { consume } from '../../simulator/consume.ts'
