@@ -6,11 +6,13 @@ import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../../src/event/codec.ts'
 import { LOCAL_MAPPING_KEY } from '../../../src/handler/task/local-report.ts'
-import { completionAction } from '../../../src/ledger/claim/commit-actions.ts'
+import { completionAction, pageActions } from '../../../src/ledger/claim/commit-actions.ts'
 import { createLetters } from '../../../src/ledger/dead-letters/letters.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims, type Ledger } from '../../../src/ledger/ledger.ts'
+import { createWorkerNames } from '../../../src/ledger/manifests/dynamo-worker-names.ts'
 import { createPauses } from '../../../src/ledger/pauses/dynamo-pauses.ts'
+import { createLimits } from '../../../src/ledger/rate-limits/dynamo-limits.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { createFakeSqs, type FakeSqsOptions } from '../../../src/testing/sqs/fake-sqs.ts'
@@ -58,13 +60,19 @@ export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptio
   if (!TRIES_ALL) skipSdk(sqs.client)
   const store = createLedgerRows(clock)
   const committer = createFakeCommitter(store)
+  const claims = createClaims({ store, clock, keepSeconds: 30 * 86_400 })
   const ledger: Ledger = {
     tableName: 'ledger',
-    ...createClaims({ store, clock, keepSeconds: 30 * 86_400 }),
+    ...claims,
     completion: (claim) => completionAction('ledger', claim, { events: [] }, { now: clock.now(), keepSeconds: 86_400 }),
     committer,
     letters: createLetters(store.direct, 30 * 86_400),
     pauses: createPauses(store.direct),
+    nextPage: (claim, page, written) =>
+      pageActions('ledger', claim, page, written, { now: clock.now(), keepSeconds: 86_400 }),
+    limits: { ...createLimits(store.direct), awaitTurn: claims.awaitTurn },
+    noteManifest: async () => undefined,
+    swapWorkerName: createWorkerNames(store.direct),
   }
   const counts = new Map<MetricKey, number>()
   const lines: { level: string; message: string; fields: Record<string, unknown> }[] = []

@@ -15,9 +15,10 @@ import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { startSqsServer } from '../../../src/testing/sqs/sqs-server.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
 import { DAY } from '../durations.ts'
+import { withoutStoredLetters } from './dlq-only.ts'
 
 export type Service = Omit<ConsumerOptions, 'name' | 'queue' | 'ledger'> & {
-  /** Like a released consumer, it only sends copies. */
+  /** Its dead letters are only in the DLQ. */
   readonly withoutLetters?: boolean
   /** The client of its ledger. */
   readonly client?: DynamoDBClient
@@ -54,8 +55,7 @@ export async function startSystem(dynamo: DynamoDBClient, services: Record<strin
     const ledgerTable = `${name}-${clock.id()}`
     const build = ({ withoutLetters, client = dynamo, ...options }: Service) => {
       const whole = createLedger({ client, tableName: ledgerTable, clock })
-      const { letters: _, ...released } = whole
-      const ledger = withoutLetters ? released : whole
+      const ledger = withoutLetters ? withoutStoredLetters(whole) : whole
       return createConsumer({
         ...common,
         ...options,

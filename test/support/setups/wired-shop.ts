@@ -21,6 +21,7 @@ import { HOUR, MINUTE } from '../durations.ts'
 import { createWire, type WireFault } from '../faults/wire.ts'
 import { REGION } from '../outbox-rows.ts'
 import { fastClient, fastSqs } from '../services/fast-client.ts'
+import { withoutStoredLetters } from './dlq-only.ts'
 
 export const ANN = { by: 'ann' }
 export const WHY = { ...ANN, reason: 'a test' }
@@ -34,7 +35,7 @@ type Deployment = Partial<ConsumerOptions> & {
   readonly names?: readonly string[]
   /** Default: one attempt. */
   readonly handler?: Parameters<typeof on>[3]
-  /** Like a released consumer, it only sends copies. */
+  /** Its dead letters are only in the DLQ. */
   readonly withoutLetters?: boolean
   /** Options that differ between the consumers, by name. */
   readonly each?: Readonly<Record<string, Partial<ConsumerOptions>>>
@@ -146,14 +147,13 @@ export function openWiredShop({
     )
     const functions = parts.map(({ name, urls, ledgerTable }) => {
       const whole = api.createLedger({ client, tableName: ledgerTable, clock })
-      const { letters: _, ...released } = whole
       return api.createConsumer({
         ...common,
         clock: ownClock,
         name,
         handlers,
         outbox: api.createOutbox({ client, tableName: outboxTable, clock }),
-        ledger: withoutLetters ? released : whole,
+        ledger: withoutLetters ? withoutStoredLetters(whole) : whole,
         queue: api.createSqsQueue({ client: consumer.tap(sqs, () => isAlive), ...urls }),
         ...options,
         ...each?.[name],
