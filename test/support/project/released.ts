@@ -36,6 +36,7 @@ const COMMITS = new Map([
   ['0.16.3', '6abf6709876b80a252b605f0bb13009616550293'],
   ['0.16.4', '0d0a4a418757ddc45a4b9131795a402b0ae88777'],
   ['0.16.5', 'bb30b7a394a228c16cca15d3bceafeb5b803be69'],
+  ['0.16.6', '63e66766a5e53a04d792d5e6c77007f17b93c4fd'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
