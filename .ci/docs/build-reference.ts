@@ -1,6 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import { RETRYABLE } from '../../src/base/errors.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
 import { encodeBody, RERUN_ATTRIBUTE } from '../../src/event/codec.ts'
@@ -9,7 +8,6 @@ import { ENTRY_PAGES, type EntryPage, importName } from './entry-pages.ts'
 import { fence, link, quote, writeParts, writeRows } from './markdown.ts'
 import { openProject } from './open-project.ts'
 import { placeSubjects, type Section, urlOf } from './place-subjects.ts'
-import { type Deprecated, readDeprecated } from './read-deprecated.ts'
 import { type Member, readTypes } from './read-types.ts'
 import { writeCommands } from './write-commands.ts'
 import { createWriter } from './write-sections.ts'
@@ -22,7 +20,7 @@ type Parts = readonly string[]
 
 /** Returns the text of each page that is made from the code, by its path in the repository. */
 export function buildReference(): ReadonlyMap<string, string> {
-  const { errors, metrics, layout, deprecated } = readSources()
+  const { errors, metrics, layout } = readSources()
   const { sections } = layout
   const { writeSection, writeShared } = createWriter(layout)
   const sectionsOf = (file: string): Parts =>
@@ -31,7 +29,6 @@ export function buildReference(): ReadonlyMap<string, string> {
     ['errors.md', ['# Errors', ...writeErrors(errors)]],
     ['metrics.md', ['# Metrics', ...writeMetrics(metrics)]],
     ['message.md', ['# Message format', ...writeMessage(), '## Types', ...sectionsOf('message.md')]],
-    ['deprecated.md', ['# Deprecated names', ...writeDeprecated(deprecated, sections)]],
     ...ENTRY_PAGES.flatMap((page) => writeEntryPage(page, sections, writeSection)),
   ]
   return new Map([
@@ -58,7 +55,6 @@ function readSources() {
       errors: types.readConstant('src/base/errors.ts', 'RETRYABLE'),
       metrics: types.readConstant('src/base/telemetry.ts', 'METRICS'),
       layout: placeSubjects(types, files, { Rerun: 'message.md' }),
-      deprecated: new Map(Object.entries(files).map(([entry, file]) => [entry, readDeprecated(project, file)])),
     }
   } finally {
     project.close()
@@ -113,30 +109,6 @@ function writeEntryPage(
   return [
     [file, parts],
     [types.file, [`# ${types.title}`, intro, ...ofTypes]],
-  ]
-}
-
-function writeDeprecated(byEntry: ReadonlyMap<string, readonly Deprecated[]>, sections: readonly Section[]): Parts {
-  const withLinks = (text: string): string =>
-    text.replace(/`(\w+)`/g, (code, name) => {
-      const section = sections.find((one) => one.name === name)
-      return section === undefined ? code : `[${code}](${urlOf(section)})`
-    })
-  const tables = [...byEntry].flatMap(([entry, own], n) => {
-    // Several entries can export the same type.
-    const earlier = [...byEntry.values()].slice(0, n).flat()
-    const all = own.filter((one) => !earlier.some((other) => isDeepStrictEqual(one, other)))
-    // Several types can have the same member.
-    const rows = [...Map.groupBy(all, ({ name, advice }) => `${name} ${advice}`).values()].map((same) => {
-      const owners = [...new Set(same.flatMap(({ of }) => of ?? []))].join(', ')
-      const { name = '', advice = '' } = same[0] ?? {}
-      return [owners === '' ? quote(name) : `${quote(name)} in ${owners}`, withLinks(advice)]
-    })
-    return rows.length === 0 ? [] : [`## ${importName(entry)}`, writeRows(['deprecated', 'what to do instead'], rows)]
-  })
-  return [
-    'These names still work, and will not be removed. [The upgrade page](../operate/upgrading-from-0.1.md#deprecated-values-and-flags) also has the old values and flags.',
-    ...tables,
   ]
 }
 

@@ -45,7 +45,7 @@ export function openProject() {
     declarationsOf: (symbol: TypeSymbol): readonly Declaration[] =>
       symbol.declarations.flatMap((one) => (one.resolve(project) as Declaration | undefined) ?? []),
 
-    /** The text of a tag in the comment, such as `@deprecated`. Undefined if there is no such tag. */
+    /** The text of a tag in the comment, such as `@default`. Undefined if there is no such tag. */
     tagOf: (symbol: TypeSymbol, tag: string): string | undefined => {
       const found = symbol.getJsDocTags(checker).find(({ name }) => name === tag)
       const text = found && (found.text ?? '')

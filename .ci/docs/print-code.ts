@@ -1,7 +1,7 @@
 import type { Declaration, Text } from './open-project.ts'
 
 /** A member of an object type that is written out, with a comment that keeps it from the reference. */
-const LEFT_OUT = /\/\*\*(?:(?!\*\/).)*@(?:deprecated|hidden)\b(?:(?!\*\/).)*\*\/\s*readonly [^\n]*/gs
+const LEFT_OUT = /\/\*\*(?:(?!\*\/).)*@hidden\b(?:(?!\*\/).)*\*\/\s*readonly [^\n]*/gs
 
 /** Code in one line, without comments and `readonly`. */
 export function oneLine(code: Text | undefined): string {

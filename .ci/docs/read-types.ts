@@ -41,12 +41,8 @@ export type Types = ReturnType<typeof readTypes>
 
 /** A named choice of texts is spelled out, unless it has more than this. */
 const MAX_CHOICES = 8
-/** A text in a union cannot have a comment that says so. */
-const DEPRECATED_CHOICE = "'pull'"
-/** `Result & { old: number }`: a function still returns a member that is optional in its type. */
-const PROMISED_MEMBER = /(\w+) & (?:Required<Pick<\w+, '(\w+)'>>|\{ (\w+): \w+ \})/g
 
-/** Reads types and comments. Leaves out what is deprecated or hidden. */
+/** Reads types and comments. Leaves out what is hidden. */
 export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, signaturesOf }: Project) {
   const symbols = new Map<string, TypeSymbol>()
   const remember = (symbol: TypeSymbol): string => {
@@ -54,8 +50,7 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
     return idOf(symbol)
   }
 
-  const isShown = (symbol: TypeSymbol): boolean =>
-    tagOf(symbol, 'deprecated') === undefined && tagOf(symbol, 'hidden') === undefined
+  const isShown = (symbol: TypeSymbol): boolean => tagOf(symbol, 'hidden') === undefined
 
   /** Finds the types that a text names, as the declarations of `places` see them. */
   const codeOf = (text: string, ...places: readonly TypeSymbol[]): Code => {
@@ -72,7 +67,7 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
   const inferredType = (symbol: TypeSymbol): string =>
     checker.typeToString(checker.getTypeOfSymbol(symbol) ?? checker.getUnknownType())
 
-  /** `(Current | Deprecated)[]` → `Current[]`, with the names that the declaration of `place` sees. */
+  /** `(Shown | Hidden)[]` → `Shown[]`, with the names that the declaration of `place` sees. */
   const withoutLeftOut = (type: string, place: TypeSymbol): string =>
     type
       .replace(/ [|&] ([A-Z]\w*)(?![\w<[])/g, (part, name: string) => {
@@ -80,12 +75,6 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
         return named === undefined || isShown(named) ? part : ''
       })
       .replace(/\((\w+)\)\[\]/g, '$1[]')
-      .replace(PROMISED_MEMBER, (all, name: string, picked?: string, written?: string) => {
-        const named = resolve(name, place)
-        const whole = named && checker.getDeclaredTypeOfSymbol(named)
-        const member = whole && checker.getPropertiesOfType(whole).find((one) => one.name === (picked ?? written))
-        return member === undefined || isShown(member) ? all : name
-      })
 
   const writeParameter = (symbol: TypeSymbol): string => {
     const [one] = declarationsOf(symbol)
@@ -97,22 +86,20 @@ export function readTypes({ checker, exportsOf, declarationsOf, tagOf, resolve, 
 
   /** Each overload, as `write` joins `<Data>(name: string)` and what it returns. */
   const readSignatures = (symbol: TypeSymbol, write: (takes: string, returns: string) => string): readonly Code[] =>
-    signaturesOf(symbol)
-      .filter(({ declaration }) => !/^\s*\/\*\* @deprecated/.test(declaration?.getFullText() ?? ''))
-      .map(({ signature, declaration: one }) => {
-        const inferred = () =>
-          checker.typeToString(checker.getReturnTypeOfSignature(signature) ?? checker.getUnknownType())
-        const parameters = signature.getParameters()
-        const takes = `${one ? genericsOf(one) : ''}(${parameters.map(writeParameter).join(', ')})`
-        // A class can inherit its constructor from another file.
-        return codeOf(write(takes, withoutLeftOut(oneLine(one?.type) || inferred(), symbol)), ...parameters, symbol)
-      })
+    signaturesOf(symbol).map(({ signature, declaration: one }) => {
+      const inferred = () =>
+        checker.typeToString(checker.getReturnTypeOfSignature(signature) ?? checker.getUnknownType())
+      const parameters = signature.getParameters()
+      const takes = `${one ? genericsOf(one) : ''}(${parameters.map(writeParameter).join(', ')})`
+      // A class can inherit its constructor from another file.
+      return codeOf(write(takes, withoutLeftOut(oneLine(one?.type) || inferred(), symbol)), ...parameters, symbol)
+    })
 
   /** The texts of a type that is a choice of texts, in quotes. Otherwise none. */
   const choicesOf = (type: Type | undefined): readonly string[] => {
     const parts = (type?.isUnionType() ? (type.getTypes() ?? []) : []).map((part) => checker.typeToString(part))
     const texts = parts.filter((part) => part !== 'undefined').map((part) => part.replaceAll('"', "'"))
-    return texts.every((text) => /^'[^']*'$/.test(text)) ? texts.filter((text) => text !== DEPRECATED_CHOICE) : []
+    return texts.every((text) => /^'[^']*'$/.test(text)) ? texts : []
   }
 
   /** `readonly string[] | undefined` → `string[]` */

@@ -9,16 +9,15 @@ import { runCommand } from '../support/command-line.ts'
 import { readPages } from '../support/project/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
-const DEPRECATED = 'docs/reference/deprecated.md'
 const COMMANDS = 'docs/reference/commands.md'
 
 let built: ReadonlyMap<string, string>
-/** The text of all generated reference pages, except those of deprecated names and of the CLI. */
+/** The text of all generated reference pages, except that of the CLI. */
 let renewed: string
 let sources = ''
 beforeAll(async () => {
   built = buildReference()
-  renewed = [...built].flatMap(([path, text]) => ([DEPRECATED, COMMANDS].includes(path) ? [] : text)).join('\n')
+  renewed = [...built].flatMap(([path, text]) => (path === COMMANDS ? [] : text)).join('\n')
   for await (const file of glob('{src,functions,cdk}/**/*.ts', { cwd: ROOT, exclude: ['src/console'] }))
     sources += await readFile(join(ROOT, file), 'utf8')
 })
@@ -125,22 +124,8 @@ it('the API reference documents every package type used in a signature or table'
   ).toEqual([])
 })
 
-it('the API reference omits deprecated functions, constants and properties', () => {
-  // Exclude the `note` property of a redrive's outcome, which is the only `note` that is not deprecated.
-  const others = renewed.replace('| `note?` | `string` | The reason, if `outcome` is `kept`.', '')
-  expect(
-    others.match(
-      /runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|Pulling|FormerMembers|^\| `(?:pull|note)\??` /gm,
-    ),
-    'Mark the name as @deprecated, and remove it from other comments',
-  ).toBeNull()
-})
-
-it('the deprecations page lists deprecated APIs with their replacements', () => {
-  const page = built.get(DEPRECATED)
-  expect(page).toContain('| `runPullWorker` | Use [`runWorker`](worker.md#runworker)')
-  expect(page).toContain('| `pullSources` in `OutboxSystem` | Use `workerSources`. |')
-  for (const name of ['Puller', 'RELAY_FILTER', 'bury', 'token', 'allowed']) expect(page).toContain(`| \`${name}\` `)
+it('no name is deprecated', () => {
+  expect(sources.match(/@deprecated.*/g), 'Remove the name, and give the upgrade step in CHANGELOG.md').toBeNull()
 })
 
 it('the permissions page lists every IAM action that the constructs grant, except for KMS', async () => {

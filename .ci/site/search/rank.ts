@@ -5,7 +5,7 @@ import { termOf, wordsOf } from './terms.ts'
 /** The first pattern that matches a section's URL gives its weight. All other sections have 1. */
 const WEIGHTS: readonly (readonly [RegExp, number])[] = [
   // History, and lists of links
-  [/\/(CHANGELOG|upgrading-from|deprecated)|\/docs\/(reference\/)?#|#next-steps$/, 0.35],
+  [/\/CHANGELOG|\/docs\/(reference\/)?#|#next-steps$/, 0.35],
   // What contributors read
   [/\/(internals\/|architecture|CONTRIBUTING|ops-types)/, 0.45],
   // The API reference
