@@ -6,7 +6,7 @@ import { SETTINGS } from './test/support/tooling/settings.ts'
 /** The tests of `npm test`: each module, an event's way from producer to handler, and the basics of the other parts. */
 const QUICK = [
   'test/unit/**/*.test.ts',
-  'test/integration/{outbox,table,relay,ledger,handler,consumer,contract}/**/*.test.ts',
+  'test/integration/{outbox,table,destination,relay,ledger,handler,consumer,contract}/**/*.test.ts',
   'test/**/*.quick.test.ts',
 ]
 
