@@ -144,6 +144,8 @@ export function headwayOf(row: LedgerRow | undefined): Headway {
   return omitUndefined({ turn: turn && { ...rateOf(turn), at: turn.at }, pages: row && pagesWritten(row) })
 }
 
+export type { HandlerState, Rate }
+
 export const rateOf = ({ name, runs, perSeconds }: Rate): Rate => ({ name, runs, perSeconds })
 
 /** Returns how many pages of work a handler has committed for the event, or undefined if there is no current count. */

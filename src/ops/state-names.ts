@@ -3,8 +3,9 @@ import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './row-summary.ts'
 
 /*
- * The display names of event states, which docs/concepts.md explains. Results and stored rows keep the values of
- * earlier releases, so text output must translate them here. Also used in the browser.
+ * The names of event states, which docs/concepts.md explains. Above the ledger, code decides by these names, and prints
+ * them. Stored rows and documented results have other values, such as `done`, or `waiting` for a scheduled row. Only
+ * this file translates between the two. Also used in the browser.
  */
 
 const IN_OUTBOX = {
@@ -79,6 +80,14 @@ type ListingItem = { readonly state?: OpenState | 'unknown' | undefined; readonl
 export function stateNameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
   if (redriven) return 'redriven'
   return state === 'done' ? 'handled' : state
+}
+
+/** The key under which documented results count a state. `done` stands for `handled`. */
+export type ItemState = OpenState | 'unknown' | 'redriven'
+
+/** Only for counts in documented results. To decide something, use {@link stateNameInListing}. */
+export function itemState({ state = 'dead', redriven }: ListingItem): ItemState {
+  return redriven ? 'redriven' : state
 }
 
 /**

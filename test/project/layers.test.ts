@@ -37,9 +37,8 @@ const LAYERS = [
  * The subfolders of `src/ops`. Each may import from the subfolders listed before it, and from the files directly in
  * `src/ops`.
  */
-const OPS = 'store wiring stored-messages find pause show dead-letters replay forget verify status doctor map'.split(
-  ' ',
-)
+const OPS =
+  'store wiring stored-messages find pause show dead-letters replay forget verify status doctor map local'.split(' ')
 
 /** For each folder, the folders that it must not import even though the layer order would allow it. */
 const APART: Readonly<Record<string, readonly string[]>> = {
@@ -48,6 +47,7 @@ const APART: Readonly<Record<string, readonly string[]>> = {
   'src/consumer': ['src/destination', 'src/dispatch', 'src/relay'],
   'src/worker': ['src/destination', 'src/relay', 'src/consumer'],
   'src/ops': ['src/relay', 'src/consumer'],
+  'src/console': ['src/ledger'],
 }
 
 /**
@@ -84,7 +84,7 @@ it('within src/ops, no subfolder imports from a higher layer', () => {
   ).toEqual([])
 })
 
-it('producer, relay, consumer, worker and operations share code only through lower folders', () => {
+it('producer, relay, consumer, worker and operations share code only through lower folders, and the console reads the ledger through ops', () => {
   expect(
     linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to)))),
     'Move the shared code to a folder that both may import',

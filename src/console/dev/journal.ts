@@ -2,10 +2,8 @@ import { omitUndefined } from '../../base/members.ts'
 import { readJson } from '../../event/read-json.ts'
 import { RESULT_LOGS } from '../../handler/result/result-logs.ts'
 import type { Committed, LocalReport, Reporter } from '../../handler/task/local-report.ts'
-import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isFirstClaim, stateOf } from '../../ledger/format/state.ts'
-import { readEvent } from '../../ledger/store/ledger-entries.ts'
+import { type LedgerTable, readHandlerStates } from '../../ops/local/local-ledger.ts'
+import type { HandlerState } from '../../ops/planned-waits.ts'
 import { stateNameOfRow } from '../../ops/planned-waits.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import type { Invocation, Run } from '../../testing/lambda/function.ts'
@@ -59,7 +57,7 @@ export type Journal = {
 type JournalOptions = {
   readonly onReport?: Reporter
   /** Whether another consumer on this ledger has the row's handler. Its result counts here only if it ran here. */
-  readonly isShared?: (row: LedgerRow) => boolean
+  readonly isShared?: (row: HandlerState) => boolean
   readonly maxRequests?: number | undefined
 }
 
@@ -91,11 +89,11 @@ export function createJournal(
     requestId: string,
     { eventId, at }: Request,
     hasAnswered: boolean,
-  ): Promise<readonly LedgerRow[]> => {
-    const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
-    const rows = (await readEvent(ledger, eventId)).ledgerEntries
-      .flatMap(({ row }) => row ?? [])
-      .filter((row) => !(hasAnswered && stateNameOfRow(row) === 'running'))
+  ): Promise<readonly HandlerState[]> => {
+    const versionOf = (row: HandlerState): string => `${row.token} ${stateNameOfRow(row)}`
+    const rows = (await readHandlerStates(ledger, eventId)).filter(
+      (row) => !(hasAnswered && stateNameOfRow(row) === 'running'),
+    )
 
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
@@ -185,8 +183,9 @@ export function createJournal(
       // To save time, the consumer marks the next handler's ledger row as running while the current handler is still
       // committing. If the process crashes at that point, the next handler has not really started, so do not report it
       // as crashed.
-      const hasStarted = (row: LedgerRow): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
-      const isOwn = (row: LedgerRow): boolean => times.has(row.name) || !isShared?.(row)
+      const isFirstClaim = (row: HandlerState): boolean => stateNameOfRow(row) === 'running' && row.runs === 1
+      const hasStarted = (row: HandlerState): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
+      const isOwn = (row: HandlerState): boolean => times.has(row.name) || !isShared?.(row)
       const rows = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).filter(isOwn)
       const handlers = rows.map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })

@@ -19,7 +19,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
   return (
     <ol class="timeline">
       {events.map((event) => {
-        const { id, type, depth, state, stateName, writtenBy, source, created, steps, handlers } = event
+        const { id, type, depth, isDeadItself, stateName, writtenBy, source, created, steps, handlers } = event
         return (
           <li key={id} class={stateName} style={{ '--indent': Math.min(depth - top, MAX_INDENT) }}>
             <div class="line">
@@ -37,9 +37,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
               </p>
             )}
             <Steps steps={steps} />
-            {(state === 'dead' || steps.some((step) => step.state === 'dead')) && (
-              <ResolveButtons select={{ ids: [id] }} />
-            )}
+            {isDeadItself && <ResolveButtons select={{ ids: [id] }} />}
             <TruncatedList items={handlers} noun="handlers" most={4} isUrgent={(one) => needsAttention(one.stateName)}>
               {(shown) => shown.map((handler) => <HandlerTimeline key={handler.name} id={id} handler={handler} />)}
             </TruncatedList>
@@ -52,7 +50,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
 
 function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
   const { isDev } = useAbout()
-  const { name, state, stateName, text, nextAt, planned, cursor, runs, steps } = handler
+  const { name, stateName, text, nextAt, planned, cursor, runs, steps } = handler
 
   return (
     <div class="handling">
@@ -75,7 +73,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
         <p class="note">It has run {pluralize(runs, 'time')}. Not all runs are listed.</p>
       )}
       <Steps steps={steps} />
-      {state === 'dead' && <ResolveButtons select={{ ids: [id], handler: name }} />}
+      {(stateName === 'dead' || stateName === 'redriven') && <ResolveButtons select={{ ids: [id], handler: name }} />}
     </div>
   )
 }
@@ -134,7 +132,7 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
   const { at, ms, text, failure, stack = [], output, committed, earlier = [] } = step
   const isSame = earlier.every((one) => one.failure === failure)
   const likeness = isSame ? 'the same' : 'a similar'
-  const noun = step.state === 'waits' ? 'reason' : 'error'
+  const noun = step.stateName === 'waiting' ? 'reason' : 'error'
   const how = failure === undefined ? 'like this' : `with ${likeness} ${noun}`
 
   return (

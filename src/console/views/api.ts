@@ -1,13 +1,14 @@
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import type { NewEvent } from '../../event/event.ts'
-import type { Rate } from '../../ledger/format/ledger-row.ts'
 import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { MapConsumer, MapHandler, SystemMap } from '../../ops/map/system-map.ts'
+import type { Rate } from '../../ops/planned-waits.ts'
 import type { RetryList } from '../../ops/show/list-retries.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
 import type { GroupView } from '../../ops/show/show-group.ts'
+import type { NameInHandler, NameInOutbox } from '../../ops/state-names.ts'
 import type { OutboxStatus, Pulse } from '../../ops/status/status.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
@@ -62,27 +63,23 @@ export type DevTools = {
   readonly retry: (id: string) => Promise<void>
 }
 
+/** `unhandled`: under `dev`, no handler takes the event's type. `not read`: the console has saved that request. */
+export type EventState = NameInHandler | NameInOutbox | 'unhandled' | 'unknown' | 'not read'
+
 /** An event in a list. Times are in epoch milliseconds. */
 export type EventLine = PartialEventNames & {
   readonly id: string
-  /** The state of the outbox row. `waiting` means scheduled. */
-  readonly state: string
   /**
    * The state to display: the most severe state among the event's handlers or, if that is unknown, the state of its
    * outbox row.
    */
-  readonly stateName: string
+  readonly stateName: EventState
   /** Shown instead of "not started" if other handlers have handled the event, such as "2 of 3 handled". */
   readonly progress?: string
   readonly created?: number
   /** When a scheduled event is sent. */
   readonly due?: number
   readonly timer?: string
-  /**
-   * The most severe state among the event's handlers, as a machine-readable value such as `dead` or `done`. Absent if
-   * unknown.
-   */
-  readonly handled?: string
   /** The error message of a dead or retrying event, if it is known. */
   readonly failure?: string
 }
@@ -92,7 +89,7 @@ export type CountedEvent = PartialEventNames & Pick<EventLine, 'id' | 'stateName
 /** Events with the same type, state and progress. */
 export type EventKind = {
   readonly type?: string
-  readonly stateName: string
+  readonly stateName: EventState
   readonly progress?: string
   readonly count: number
   /**
@@ -139,7 +136,8 @@ export type ChainSummary = {
 /** A timeline entry: a handler attempt or an operator action. */
 export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly at: number
-  readonly state: string
+  /** The state that this step has led to. Absent for an operator action. */
+  readonly stateName?: EventState
   readonly text: string
   /**
    * Set if the handler splits a long job into several commits ("pages"). If this invocation made more than one,
@@ -153,7 +151,7 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly output?: string
 }
 
-export type TimelineHandler = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
+export type TimelineHandler = Pick<HandlerResult, 'name' | 'stateName' | 'text'> & {
   readonly nextAt?: number
   /** The rate limit that the handler is waiting for. */
   readonly turn?: Rate
@@ -177,6 +175,8 @@ export type TimelineHandler = Pick<HandlerResult, 'name' | 'state' | 'stateName'
 export type TimelineEvent = EventLine & {
   readonly depth: number
   readonly writtenBy?: string
+  /** Whether it is a dead letter that belongs to none of its `handlers`, such as a dead outbox row. */
+  readonly isDeadItself: boolean
   /** The timeline entries that belong to no handler, such as changes to the outbox row. */
   readonly steps: readonly Step[]
   readonly handlers: readonly TimelineHandler[]

@@ -3,23 +3,15 @@ import { omitUndefined } from '../../base/members.ts'
 import { TIMEOUT_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/task/local-report.ts'
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isDeclined } from '../../ledger/format/state.ts'
-import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import { pluralize } from '../../ops/format.ts'
-import { failureBeforeTurn, headwayOf, plannedWait, stateNameOfRow } from '../../ops/planned-waits.ts'
+import type { HandlerState } from '../../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayOf, plannedWait, shownRow, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { userFrames } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { limitText } from './limit-text.ts'
 
 /** Describes an event's state in one handler. Shared by the terminal output of `dev` and the console. */
-export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
-  /**
-   * The machine-readable state. Its values differ from `stateName` for backward compatibility. `closed` means that an
-   * operator discarded the event, erased it with `forget`, or redrove it to a renamed handler.
-   */
-  readonly state: 'done' | 'failed' | 'dead' | 'waits' | 'parked' | 'crashed' | 'running' | 'closed'
-  /** The display name of the state. */
+export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
   readonly stateName: NameInHandler
   /** A description of the state for display. It starts with `stateName`. */
   readonly text: string
@@ -42,27 +34,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
  */
 export type InvocationEnd = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
 
-const STATES = {
-  'not started': 'waits',
-  running: 'running',
-  retrying: 'failed',
-  waiting: 'waits',
-  parked: 'parked',
-  dead: 'dead',
-  redriven: 'dead',
-  handled: 'done',
-  discarded: 'closed',
-  forgotten: 'closed',
-  moved: 'closed',
-} as const satisfies Record<NameInHandler, HandlerResult['state']>
-
-type States = Pick<HandlerResult, 'state' | 'stateName'>
-
-export function statesOf(stateName: NameInHandler): States {
-  return { state: STATES[stateName], stateName }
-}
-
-export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, ending?: InvocationEnd): HandlerResult {
+export function describeState(row: HandlerState, ending?: InvocationEnd): HandlerResult {
   const { name, token, attempts, failure, errors } = row
   const state = stateNameOfRow(row)
   const { turn, pages = row.pages } = headwayOf(row)
@@ -72,7 +44,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   const result = (detail: string, as = state): HandlerResult => ({
     name,
     token,
-    ...statesOf(as),
+    stateName: as,
     text: as + detail + written,
     ...(pages !== undefined && { textWithoutPages: as + detail }),
   })
@@ -80,7 +52,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   const why = omitUndefined({ failure, thrown })
   switch (state) {
     case 'handled':
-      if (isDeclined(row)) return result(' without a run, because `when` was false')
+      if (shownRow(row).declined) return result(' without a run, because `when` was false')
       return result(ending?.threwAfterCommit ? ', but it threw after ctx.commit: this is not retried' : '')
     case 'discarded':
     case 'forgotten':
@@ -115,11 +87,9 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       if (ending === undefined) return result('')
       if (ending.timedOut)
         return { ...result(', its run timed out', 'retrying'), logText: 'retrying, the last run timed out' }
-      return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
+      return result(' after a minute, its process crashed', 'retrying')
   }
 }
-
-const WORST_STATES = ['dead', 'crashed', 'failed', 'parked', 'waits', 'running', 'closed', 'done'] as const
 
 const WORST_NAMES: readonly NameInHandler[] = [
   'dead',
@@ -135,22 +105,16 @@ const WORST_NAMES: readonly NameInHandler[] = [
   'handled',
 ]
 
-/**
- * Returns the most severe state among an event's handlers. It is `handled` only if all of them have handled the event.
- */
-export function worstState(results: readonly States[]): States | undefined {
-  const state = WORST_STATES.find((worst) => results.some((one) => one.state === worst))
-  const stateName = WORST_NAMES.find((worst) => results.some((one) => one.stateName === worst))
-  return state && stateName && { state, stateName }
-}
-
-/** Picks the entry with the most severe state, among the entries of one event's handlers. */
+/** Picks the most severe entry among those of an event's handlers. It is `handled` only if all of them are. */
 export function worstOf<Entry extends { readonly stateName: string }>(entries: readonly Entry[]): Entry | undefined {
   return WORST_NAMES.flatMap((worst) => entries.filter(({ stateName }) => stateName === worst))[0] ?? entries[0]
 }
 
 /** Describes an event that some handlers have handled, and others have not started. Otherwise returns undefined. */
-export function progressOf(stateName: string, handlers: readonly Pick<States, 'stateName'>[]): string | undefined {
+export function progressOf(
+  stateName: string,
+  handlers: readonly Pick<HandlerResult, 'stateName'>[],
+): string | undefined {
   const handled = handlers.filter((one) => one.stateName === 'handled').length
   return stateName === 'not started' && handled > 0 ? `${handled} of ${handlers.length} handled` : undefined
 }

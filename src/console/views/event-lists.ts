@@ -123,8 +123,6 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
     (item): EventLine => ({
       ...namesOf(item),
       id: item.id,
-      state: 'relayed',
-      handled: item.state ?? 'dead',
       stateName: stateNameInListing(item),
       created: item.since,
       ...(hasFailed(item) && { failure: item.reason }),
@@ -198,7 +196,7 @@ async function readReferenced(system: CheckedSystem, ref: EventRef): Promise<Fou
 /** Gives an event the state that its timeline shows. */
 async function describeFound(system: CheckedSystem, event: FoundEvent): Promise<EventLine> {
   const { id, row, names } = event
-  const line = { ...(row ? lineOf(row.summary) : { state: 'relayed' as const }), ...namesOf(names), id }
+  const line = { ...(row && lineOf(row.summary)), ...namesOf(names), id }
   if (row?.summary.state === 'dead') return { ...line, stateName: 'dead' }
   const described = describeInChain({ id, depth: 0 }, event, await readProgress(system))
   const { stateName, progress } = timelineEventOf(described, [], undefined)

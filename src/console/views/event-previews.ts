@@ -1,7 +1,6 @@
 import { omitUndefined } from '../../base/members.ts'
-import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { EventNames } from '../../ledger/format/ledger-row.ts'
-import type { Effect } from '../../ledger/operations/dynamo-pages.ts'
+import type { WrittenEffect } from '../../ops/find/chain.ts'
+import type { FoundEvent } from '../../ops/find/find-event.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { openEntries } from '../../ops/store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
@@ -12,8 +11,6 @@ import { byAttention } from './fold.ts'
 import { localLines, readLocalTables } from './local-events.ts'
 
 /* Reads the states of many events in bulk, instead of with one request each. */
-
-type WrittenEffect = Pick<Effect, 'names' | 'writtenBy'>
 
 export type EventPreview = Pick<CountedEvent, 'stateName' | 'failure'> & {
   readonly effects: Iterable<WrittenEffect> | AsyncIterable<WrittenEffect>
@@ -37,7 +34,7 @@ export async function readLocalPreviews(
   )
 }
 
-type OpenEvent = Omit<EventPreview, 'effects'> & { readonly id: string; readonly names: EventNames | undefined }
+type OpenEvent = Omit<EventPreview, 'effects'> & { readonly id: string; readonly names: FoundEvent['names'] }
 
 /** The maximum number of rows read from each ledger table. It applies separately to dead letters and to retries. */
 const MAX_OPEN = 5000
@@ -53,16 +50,16 @@ export async function readOpenEvents(
   const open: OpenEvent[] = []
   let isCut = false
 
-  const read = async (ledger: LedgerTable, list: 'dead' | 'retrying'): Promise<void> => {
+  const read = async (entries: ReturnType<typeof openEntries>): Promise<void> => {
     let seen = 0
-    for await (const { id, event, state, redrivenAt, row } of openEntries(ledger, { list }, unchecked)) {
+    for await (const { id, event, state, redrivenAt, row } of entries) {
       if (++seen > MAX_OPEN) {
         isCut = true
         return
       }
 
-      if (state === 'done' || state === 'unknown') continue
       const stateName = stateNameInListing({ state, redriven: redrivenAt })
+      if (stateName === 'handled' || state === 'unknown') continue
       open.push({
         id,
         names: event,
@@ -72,6 +69,9 @@ export async function readOpenEvents(
     }
   }
 
-  await Promise.all(ledgers(system).flatMap((ledger) => [read(ledger, 'dead'), read(ledger, 'retrying')]))
+  const lists = ['dead', 'retrying'] as const
+  await Promise.all(
+    ledgers(system).flatMap((ledger) => lists.map((list) => read(openEntries(ledger, { list }, unchecked)))),
+  )
   return { open: open.sort((a, b) => byAttention(a.stateName, b.stateName)), isWhole: !isCut && unchecked.size === 0 }
 }

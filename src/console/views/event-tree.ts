@@ -1,8 +1,6 @@
 import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import type { EventNames } from '../../ledger/format/ledger-row.ts'
-import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
-import { type ChainEvent, describeInChain } from '../../ops/find/chain.ts'
+import { type ChainEvent, describeInChain, readDirectEffects } from '../../ops/find/chain.ts'
 import { type FoundEvent, readEventById } from '../../ops/find/find-event.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import type { FindProgress } from '../../ops/wiring/handler-progress.ts'
@@ -31,7 +29,7 @@ import { timelineEventOf } from './timeline-event.ts'
 /** An event in the tree. Its last three fields are set by `visit`, as in the table above. */
 export type EventNode = {
   readonly id: string
-  readonly names: EventNames | undefined
+  readonly names: FoundEvent['names']
   readonly depth: number
   /** The id of its parent. */
   readonly cause?: string
@@ -149,7 +147,7 @@ async function learnFromRows(walk: Walk, node: EventNode, rows: FoundEvent): Pro
   const results = event.handlers.map((row) => describeState(row))
 
   node.state = { stateName, ...omitUndefined({ failure: failureOf(results, stateName) }) }
-  node.effects = await addEffects(walk, node, readEffects(rows.ledgerEntries))
+  node.effects = await addEffects(walk, node, readDirectEffects(rows))
 }
 
 /** Adds the events that the handlers of `parent` have written to the tree, and returns the children of `parent`. */

@@ -44,7 +44,7 @@ const MAX_FAILURES = 3
 export function countKinds(events: readonly CountedEvent[]): readonly EventKind[] {
   const kinds = Map.groupBy(events, ({ type, stateName, progress }) => JSON.stringify([type, stateName, progress]))
   return Array.from(kinds.values(), (some): EventKind => {
-    const { type, stateName = '', progress } = some[0] ?? {}
+    const { type, stateName = 'unknown', progress } = some[0] ?? {}
     const causes = Map.groupBy(
       some.flatMap(({ id, failure }) => (failure === undefined ? [] : [{ example: id, text: failure }])),
       ({ text }) => failureKind(text),

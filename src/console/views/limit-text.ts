@@ -1,5 +1,5 @@
-import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { formatDuration, pluralize } from '../../ops/format.ts'
+import type { Rate } from '../../ops/planned-waits.ts'
 
 /**
  * Describes a rate limit, as in `the rate limit mail/send allows 50 runs in 1 s`. This file also runs in the browser.

@@ -1,16 +1,14 @@
 import { omitUndefined } from '../../base/members.ts'
-import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { withPages } from '../../ops/map/with-pages.ts'
+import { scanHandlerStates } from '../../ops/local/local-ledger.ts'
+import type { HandlerState } from '../../ops/planned-waits.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { stateNameInOutbox } from '../../ops/state-names.ts'
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
-import { scanLedger } from '../../ops/store/open-lists.ts'
 import { scanTable } from '../../ops/store/scan.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import type { DevTools, EventLine } from './api.ts'
-import { describeState, failureOf, progressOf, statesOf, worstState } from './describe-state.ts'
-import { awaitedHandlers, UNHANDLED } from './timeline-event.ts'
+import { describeState, failureOf, progressOf, worstOf } from './describe-state.ts'
+import { awaitedHandlers } from './timeline-event.ts'
 
 /** The contents of the local outbox and ledger tables of `dev`. */
 export type LocalTables = {
@@ -21,7 +19,7 @@ export type LocalTables = {
    * The rows of all ledger tables. Each row's `wrote` lists all follow-up events that its handler wrote for that event,
    * even if the handler wrote them over several commits.
    */
-  readonly ledgerRows: readonly LedgerRow[]
+  readonly ledgerRows: readonly HandlerState[]
 }
 
 const MAX_SCANNED = 50_000
@@ -59,24 +57,18 @@ export async function readLocalTables(system: CheckedSystem): Promise<LocalTable
 async function scan(system: CheckedSystem): Promise<LocalTables> {
   const [{ rows, more }, ...inLedgers] = await Promise.all([
     scanTable(system, { read: scanRows, pick: (page) => page, limit: MAX_SCANNED }),
-    ...ledgers(system).map(readLedger),
+    ...ledgers(system).map(scanHandlerStates),
   ])
   return { rows, more, ledgerRows: inLedgers.flat() }
-}
-
-async function readLedger(ledger: LedgerTable): Promise<readonly LedgerRow[]> {
-  const rows: LedgerRow[] = []
-  await scanLedger(ledger, (row) => rows.push(row), { all: true })
-  return Promise.all(rows.map((row) => withPages(ledger, row)))
 }
 
 export function lineOf(summary: RowSummary): EventLine {
   const { id, state, type, source, key, group, created, due } = summary
   const facts = omitUndefined({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
-  return { id, state, stateName: stateNameInOutbox(summary), ...facts }
+  return { id, stateName: stateNameInOutbox(summary), ...facts }
 }
 
-const AWAITED = { ...statesOf('not started'), state: 'running' } as const
+const AWAITED = { stateName: 'not started' } as const
 
 /**
  * Builds the console's event list under `dev`: one line per outbox row, with the most severe state among the event's
@@ -95,14 +87,14 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const isAwaited = awaited.length > 0
     const handlers = own.length > 0 ? [...results, ...awaited] : []
 
-    const worst = unhandled.has(row.id) ? UNHANDLED : worstState(handlers)
-    const stateName = worst?.stateName ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
+    const worst = unhandled.has(row.id) ? 'unhandled' : worstOf(handlers)?.stateName
+    const stateName = worst ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
     const failure = failureOf(results, stateName)
     const progress = progressOf(stateName, handlers)
     return {
       ...line,
       stateName,
-      ...omitUndefined({ handled: worst?.state, key: own[0]?.event?.key, failure, progress }),
+      ...omitUndefined({ key: own[0]?.event?.key, failure, progress }),
     }
   })
 }

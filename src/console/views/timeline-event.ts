@@ -1,18 +1,15 @@
 import { INVALID_ACTION } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
-import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
 import { hasUnprovenRun } from '../../ops/lapsed-claim.ts'
+import type { HandlerState } from '../../ops/planned-waits.ts'
 import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
 import { stateNameInChain } from '../../ops/state-names.ts'
 import { handlersWithoutRow, progressText } from '../../ops/wiring/handler-progress.ts'
-import type { DevFile, DevTools, HandlerRun, Step, TimelineEvent, TimelineHandler } from './api.ts'
-import { describeState, type HandlerResult, progressOf, stackOf, statesOf, worstState } from './describe-state.ts'
-
-/** The state shown under `dev` for an event that no consumer subscribes to. */
-export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
+import type { DevFile, DevTools, EventState, HandlerRun, Step, TimelineEvent, TimelineHandler } from './api.ts'
+import { describeState, type HandlerResult, progressOf, stackOf, worstOf } from './describe-state.ts'
 
 /**
  * Returns the names of the handlers that subscribe to an event's `type` but have not started on it yet. `files` are the
@@ -44,32 +41,35 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
       : handlersWithoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
   const handlers = [
     ...event.handlers.map((row) => handlerStory(row, runs)),
-    ...awaited.map((one): TimelineHandler => ({ ...one, ...statesOf('not started'), steps: [] })),
+    ...awaited.map((one): TimelineHandler => ({ ...one, stateName: 'not started', steps: [] })),
   ]
 
   const crashes = runs
     .filter((run) => run.handlers.length === 0)
-    .map(({ at, error, output }) => ({
-      at,
-      state: 'failed',
-      text: 'the function failed',
-      output,
-      ...omitUndefined({ failure: error }),
-    }))
+    .map(
+      ({ at, error, output }): Step => ({
+        at,
+        stateName: 'retrying',
+        text: 'the function failed',
+        output,
+        ...omitUndefined({ failure: error }),
+      }),
+    )
 
-  const isDead = own.some(({ state }) => state === 'dead')
-  const findWorst = (): typeof UNHANDLED | ReturnType<typeof worstState> => {
-    if (dev?.unhandled().some(({ id }) => id === event.id)) return UNHANDLED
-    if (isDead) return statesOf('dead')
-    return worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+  const isDead = own.some(({ stateName }) => stateName === 'dead')
+  const findWorst = (): EventState | undefined => {
+    if (dev?.unhandled().some(({ id }) => id === event.id)) return 'unhandled'
+    if (isDead) return 'dead'
+    return isUntouched && event.state !== 'relayed' ? undefined : worstOf(handlers)?.stateName
   }
-  const worst = findWorst()
+  const stateName = findWorst() ?? stateNameInChain(event) ?? 'unknown'
 
+  const { state: inOutbox, ...facts } = event
   return {
-    ...event,
-    state: event.state ?? 'unknown',
-    stateName: worst?.stateName ?? stateNameInChain(event) ?? 'unknown',
-    ...omitUndefined({ handled: worst?.state, progress: worst && progressOf(worst.stateName, handlers) }),
+    ...facts,
+    stateName,
+    isDeadItself: isDead || inOutbox === 'dead',
+    ...omitUndefined({ progress: progressOf(stateName, handlers) }),
     handlers,
     steps: inOrder([...own, ...crashes]),
   }
@@ -83,14 +83,19 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
   const steps = deadLetters
     .filter(({ handler }) => !handlers.some(({ name }) => name === handler))
     .map(
-      ({ since, handler, reason }): Step => ({ at: since, state: 'dead', text: `${handler} gave up`, failure: reason }),
+      ({ since, handler, reason }): Step => ({
+        at: since,
+        stateName: 'dead',
+        text: `${handler} gave up`,
+        failure: reason,
+      }),
     )
   if (row === undefined) return steps
 
   const { state, created = 0, due = 0, failure, history } = row
   if (state === 'dead')
-    steps.push({ at: created, state, text: 'dead in the outbox table', ...omitUndefined({ failure }) })
-  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
+    steps.push({ at: created, stateName: 'dead', text: 'dead in the outbox table', ...omitUndefined({ failure }) })
+  if (state === 'waiting') steps.push({ at: due, stateName: 'scheduled', text: 'will be sent' })
   return [...steps, ...history.map(actStep)]
 }
 
@@ -106,8 +111,8 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineH
   const stored = describeState(row)
   // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
   // process crashed.
-  const recorded = stored.state === 'running' ? seen.findLast(({ token }) => token === row.token) : undefined
-  const { name, state, stateName, text } = recorded ?? stored
+  const recorded = stored.stateName === 'running' ? seen.findLast(({ token }) => token === row.token) : undefined
+  const { name, stateName, text } = recorded ?? stored
 
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
@@ -121,7 +126,6 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineH
 
   return {
     name,
-    state,
     stateName,
     text,
     ...omitUndefined({
@@ -149,24 +153,26 @@ function asPageStep({ textWithoutPages, ...step }: RunStep): Step {
  * Builds timeline steps from a ledger row, which stores only the recent failed attempts and the latest state change.
  */
 function storedSteps(row: HandlerState): readonly RunStep[] {
-  const { state, text, textWithoutPages, failure, thrown } = describeState(row)
+  const { stateName, text, textWithoutPages, failure, thrown } = describeState(row)
   // Only the reason of the last failure says why DynamoDB found a write invalid. The stored errors do not.
   const refusal = INVALID_ACTION.test(failure ?? '') ? failure : undefined
-  const failed = (row.errors ?? []).map((error) => ({
-    at: error.at,
-    state: 'failed',
-    text: `attempt ${error.attempt} failed`,
-    failure: (error === thrown ? refusal : undefined) ?? `${error.name}: ${error.message}`,
-    stack: stackOf(error),
-  }))
+  const failed = (row.errors ?? []).map(
+    (error): RunStep => ({
+      at: error.at,
+      stateName: 'retrying',
+      text: `attempt ${error.attempt} failed`,
+      failure: (error === thrown ? refusal : undefined) ?? `${error.name}: ${error.message}`,
+      stack: stackOf(error),
+    }),
+  )
 
   return thrown === undefined
-    ? [...failed, { at: row.changed, state, text, ...omitUndefined({ textWithoutPages, failure }) }]
+    ? [...failed, { at: row.changed, stateName, text, ...omitUndefined({ textWithoutPages, failure }) }]
     : failed
 }
 
 function actStep({ at, action, by, reason }: HistoryEntry): Step {
-  return { at, state: action, isAct: true, text: `${action} by ${by}${reason === undefined ? '' : `: ${reason}`}` }
+  return { at, isAct: true, text: `${action} by ${by}${reason === undefined ? '' : `: ${reason}`}` }
 }
 
 function inOrder(steps: readonly Step[]): readonly Step[] {

@@ -3,7 +3,7 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import { deleteStaleLetter } from '../../ledger/operations/change-ledger-entry.ts'
 import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
-import { itemState } from '../stored-messages/dead-item.ts'
+import { stateNameInListing } from '../state-names.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.ts'
 import { type DeadLetter, readStoredLetters, type StoredLetters } from '../stored-messages/stored-letters.ts'
@@ -87,7 +87,7 @@ async function findOnlyQueued(
   if (!(retrying || parked) || select.ids !== undefined) return []
 
   const items = stored.letters.map(({ item }) => item)
-  const queuedWithRow = items.filter((item) => !['dead', 'parked', 'unknown'].includes(itemState(item)))
+  const queuedWithRow = items.filter((item) => !['dead', 'parked', 'unknown'].includes(stateNameInListing(item)))
   return readOnlyQueued(system, select.handler, queuedWithRow)
 }
 

@@ -1,6 +1,7 @@
 import { isConsumerWide } from '../consumer-wide.ts'
 import { listGroups, pluralize, shellQuote } from '../format.ts'
-import { type DeadItem, type ItemState, itemState } from '../stored-messages/dead-item.ts'
+import { type NameInHandler, stateNameInListing } from '../state-names.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { consumerPart } from '../system.ts'
 
 /**
@@ -14,14 +15,14 @@ export type UnstoppedHandlers = {
   readonly warnings: (maxIds: number | undefined) => readonly string[]
 }
 
-const QUEUED: ReadonlySet<ItemState> = new Set(['redriven', 'retrying', 'waiting', 'running'])
+const QUEUED: ReadonlySet<NameInHandler | 'unknown'> = new Set(['redriven', 'retrying', 'waiting', 'running'])
 
 export function trackUnstoppedHandlers(): UnstoppedHandlers {
   const idsByName = new Map<string, Set<string>>()
 
   return {
     add: (item) => {
-      if (!isConsumerWide(item.handler) || !QUEUED.has(itemState(item))) return
+      if (!isConsumerWide(item.handler) || !QUEUED.has(stateNameInListing(item))) return
       idsByName.set(item.handler, (idsByName.get(item.handler) ?? new Set<string>()).add(item.id))
     },
     warnings: (maxIds) => [...idsByName].map(([name, ids]) => warningText(name, [...ids], maxIds)),

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/members.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
-import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
+import { type Effect, readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import { shownRow } from '../planned-waits.ts'
@@ -43,6 +43,13 @@ export type Chain = {
    * it is too many levels up, or is in no known ledger.
    */
   readonly earlier?: string
+}
+
+export type WrittenEffect = Pick<Effect, 'names' | 'writtenBy'>
+
+/** Yields the events that an event's own handlers have written. It reads those of earlier pages lazily. */
+export function readDirectEffects({ ledgerEntries }: FoundEvent): AsyncIterable<WrittenEffect> {
+  return readEffects(ledgerEntries)
 }
 
 type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonly names: EventNames | undefined }

@@ -1,8 +1,9 @@
 import { omitUndefined } from '../../base/members.ts'
-import { isGivenUp, type LedgerState, stateOf } from '../../ledger/format/state.ts'
+import { isGivenUp, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
+import { type NameInHandler, stateNameInHandler } from '../state-names.ts'
 import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
 import { isUndelivered } from './erase.ts'
 
@@ -28,13 +29,11 @@ export type NamedEvent = PartialEventNames & {
 }
 
 /** The state of an event in one handler, such as `handled`, `retrying` or `dead`. @opaque */
-type HandlerStateName = Exclude<LedgerState, 'none' | 'alone' | 'exhausted'> | 'unknown'
+type HandlerStateName = Exclude<NameInHandler, 'not started'> | 'unknown'
 
 function stateName({ row }: LedgerEntry): HandlerStateName {
-  const state = stateOf(row)
-  if (state === 'none') return 'unknown'
-  if (state === 'alone') return 'running'
-  return state === 'exhausted' ? 'dead' : state
+  const name = stateNameInHandler(stateOf(row))
+  return name === 'not started' ? 'unknown' : name
 }
 
 export function summarizeEvent(event: FoundEvent, queuedFor?: readonly string[]): NamedEvent {

@@ -3,6 +3,7 @@ import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { OpenState } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
+import { type ItemState, itemState } from '../state-names.ts'
 
 /** The human-readable identifiers of an event. They are all absent for a message that is not an event. */
 export type PartialEventNames = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
@@ -58,16 +59,6 @@ export function rowItem(row: RowSummary): DeadItem {
   const { id, failure = 'no reason stored', created = 0, type } = row
   const handler = row.origin === undefined ? 'relay' : 'worker'
   return { where: 'row', id, handler, reason: failure, since: created, ...omitUndefined({ type }), ...rowNames(row) }
-}
-
-/**
- * The state by which an entry of the dead-letter list is counted. It is the entry's `state`, or `redriven` if that flag
- * is set. An entry without a `state` counts as `dead`.
- */
-export type ItemState = NonNullable<DeadItem['state']> | 'redriven'
-
-export function itemState({ state = 'dead', redriven }: Pick<DeadItem, 'state' | 'redriven'>): ItemState {
-  return redriven ? 'redriven' : state
 }
 
 /** Numbers of events by handler, and then by state: `{ 'shop/mail': { dead: 1, parked: 49 } }`. */

@@ -78,31 +78,17 @@ it('the CLI and the console use the same name for each event state', async () =>
   expect((await type(`show ${ids.parked}`)).out).toMatch(/waits behind [^)]*\), redriven in shop\/pay/)
 })
 
-it("the console's API still returns the state values of earlier releases", async () => {
+it("the console gives a state the same name on the event's page, and in both lists of events", async () => {
   const { system, ids } = await openStates()
   const dev = { files: () => [], runs: () => [], unhandled: () => [] } as never
-  const found: Record<string, readonly string[]> = {}
+  const found: Record<string, readonly unknown[]> = {}
   for (const [name, id] of Object.entries(ids)) {
     const [story] = (await readEventDetails(system, { id }, undefined))?.timeline ?? []
     const lines = [(await findEvents(system, id, dev)).events[0], (await findEvents(system, id, undefined)).events[0]]
-    found[name] = [story, ...lines].map((one) => [one?.state, one?.handled].join(' ').trim())
-    if (story?.handled !== undefined) expect(story.handlers, name).toMatchObject([{ state: story.handled }])
-    if (name === 'scheduled') expect(story?.steps).toMatchObject([{ state: 'waiting' }])
+    found[name] = [story, ...lines].map((one) => one?.stateName)
   }
-  // Each array has the state as shown on the event's detail page, in the event list of `dev`, and in the event list of
-  // a deployed system.
-  expect(found).toEqual({
-    handled: ['relayed done', 'relayed done', 'relayed'],
-    retrying: ['relayed failed', 'relayed failed', 'relayed retrying'],
-    waiting: ['relayed waits', 'relayed waits', 'relayed waiting'],
-    dead: ['relayed dead', 'relayed dead', 'relayed dead'],
-    parked: ['relayed parked', 'relayed parked', 'relayed parked'],
-    redriven: ['relayed dead', 'relayed dead', 'relayed dead'],
-    discarded: ['relayed closed', 'relayed closed', 'relayed'],
-    scheduled: ['waiting', 'waiting', 'waiting'],
-    pending: ['pending', 'pending', 'pending'],
-  })
-  expect((await listTimers(system)).events).toMatchObject([{ state: 'waiting', stateName: 'scheduled' }])
+  expect(found).toEqual(Object.fromEntries(Object.keys(ids).map((name) => [name, [name, name, name]])))
+  expect((await listTimers(system)).events).toMatchObject([{ stateName: 'scheduled' }])
 })
 
 it('`list --state` accepts `waiting` as a legacy alias of `scheduled`', async () => {

@@ -37,9 +37,8 @@ it('the console shows "not started" for a handler that has not received the even
     { id: pending, handlers },
   ])
   expect(JSON.stringify(page)).not.toContain('zoe')
-  const stories = [{ name: 'shop/pay', state: 'waits', stateName: 'not started' }]
+  const stories = [{ name: 'shop/pay', stateName: 'not started' }]
   const timelineOf = async (id: string) => (await readEventDetails(shop.system, { id }, undefined))?.timeline
-  expect(await timelineOf(lost)).toMatchObject([{ handled: 'waits', stateName: 'not started', handlers: stories }])
-  expect(await timelineOf(pending)).toMatchObject([{ state: 'pending', stateName: 'pending', handlers: stories }])
-  expect((await timelineOf(pending))?.[0]).not.toHaveProperty('handled')
+  expect(await timelineOf(lost)).toMatchObject([{ stateName: 'not started', handlers: stories }])
+  expect(await timelineOf(pending)).toMatchObject([{ stateName: 'pending', handlers: stories }])
 })

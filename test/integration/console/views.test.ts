@@ -36,9 +36,9 @@ it.each([
 it("an event's timeline shows the error and stack trace of a dead-lettered follow-up event", async () => {
   const stack = [expect.stringMatching(/views\.test\.ts\S*:9:/)]
   expect((await readEventDetails(system, { id }, undefined))?.timeline).toMatchObject([
-    { id, handled: 'done', stateName: 'handled' },
+    { id, stateName: 'handled' },
     {
-      handled: 'dead',
+      stateName: 'dead',
       writtenBy: 'payment/charge',
       handlers: [{ steps: [{ failure: 'Error: The truck is full', stack }] }],
     },

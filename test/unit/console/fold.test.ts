@@ -7,15 +7,15 @@ const times = <Item>(length: number, make: (n: number) => Item) => Array.from({ 
 
 describe("the console's timeline of an event", () => {
   const failed = (failure: string, stack = ['at ship (ship.ts:3:1)']) => ({
-    state: 'failed',
+    stateName: 'retrying' as const,
     text: 'failed',
     failure,
     stack,
   })
   const sizes = (steps: readonly Omit<Step, 'at'>[]) =>
     foldSteps(steps.map((step, at) => ({ ...step, at }))).map(({ at, earlier }) => [at, earlier.length + 1])
-  const turn = { state: 'waits', text: 'waiting for its turn' }
-  const redrive = { state: 'redrive', text: 'redrive by ann', isAct: true } as const
+  const turn = { stateName: 'waiting' as const, text: 'waiting for its turn' }
+  const redrive = { text: 'redrive by ann', isAct: true } as const
 
   it.each([
     ['merges six identical errors', times(6, () => failed('full')), [[5, 6]]],
@@ -55,7 +55,7 @@ describe("the console's timeline of an event", () => {
     ],
     [
       'merges the "pages written" entries of a fan-out handler',
-      times(1200, (n) => ({ state: 'waits', text: `${(n + 2).toLocaleString('en')} pages written` })),
+      times(1200, (n) => ({ stateName: 'waiting' as const, text: `${(n + 2).toLocaleString('en')} pages written` })),
       [[1199, 1200]],
     ],
   ])('%s', (_, steps, expected) => {
@@ -76,10 +76,10 @@ it('the console truncates a long list, but keeps a few later items that need att
 it('the event summary lists dead and retrying events before handled events', () => {
   const errors = ['no mailbox 1@example.org', 'no mailbox 2@example.org', 'full', 'down', 'slow', 'late']
   const kinds = countKinds([
-    ...times(10_000, (n) => ({ id: `h${n}`, type: 'mail', stateName: 'handled' })),
-    { id: 'w', type: 'mail', stateName: 'waiting' },
-    { id: 'r', type: 'sms', stateName: 'retrying' },
-    ...errors.map((failure, n) => ({ id: `d${n}`, type: 'mail', stateName: 'dead', failure })),
+    ...times(10_000, (n) => ({ id: `h${n}`, type: 'mail', stateName: 'handled' as const })),
+    { id: 'w', type: 'mail', stateName: 'waiting' as const },
+    { id: 'r', type: 'sms', stateName: 'retrying' as const },
+    ...errors.map((failure, n) => ({ id: `d${n}`, type: 'mail', stateName: 'dead' as const, failure })),
   ])
   expect(kinds.map(({ count, type, stateName, examples }) => [count, type, stateName, examples.length])).toEqual([
     [6, 'mail', 'dead', 6],

@@ -3,10 +3,10 @@ import { createTerminal } from '../../../../src/console/dev/terminal.ts'
 import { describeState } from '../../../../src/console/views/describe-state.ts'
 import { createManualClock } from '../../../../src/testing/clocks.ts'
 
-const done = { name: 'mail/send', token: '', state: 'done', stateName: 'handled', text: 'handled' } as const
-const turn = { ...done, state: 'waits', stateName: 'waiting', text: 'waiting for its turn' } as const
+const done = { name: 'mail/send', token: '', stateName: 'handled', text: 'handled' } as const
+const turn = { ...done, stateName: 'waiting', text: 'waiting for its turn' } as const
 const thrown = { name: 'Error', message: 'full', frames: ['send (mail.ts:3:1)'], causes: [] }
-const failed = { ...done, state: 'failed', stateName: 'retrying', text: 'retrying', failure: 'full', thrown } as const
+const failed = { ...done, stateName: 'retrying', text: 'retrying', failure: 'full', thrown } as const
 
 function open(folds: boolean) {
   const clock = createManualClock()

@@ -1,8 +1,8 @@
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
-import { failingSince } from '../../ops/planned-waits.ts'
-import type { HandlerStatus } from '../../ops/status/failures.ts'
-import { type CheckedSystem, ledgers } from '../../ops/system.ts'
-import { ifAllowed } from '../../ops/unchecked.ts'
+import { failingSince } from '../planned-waits.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import { ifAllowed } from '../unchecked.ts'
+import type { HandlerStatus } from './failures.ts'
 
 /**
  * Sets each handler's "failing since" time (`since`) to the first failure of its `example` event. The time that
