@@ -77,8 +77,7 @@ function deletionPolicyOf(table: TableV2): unknown {
 
 /**
  * Warns that a table with the removal policy RETAIN_ON_UPDATE_OR_DELETE has no deletion protection by default. Users
- * may expect protection, because this policy retains data, and earlier releases of this package protected such tables.
- * Never returns a validation error.
+ * may expect protection, because this policy retains data. Never returns a validation error.
  */
 function warnIfKeptUnprotected(table: TableV2): string[] {
   if (deletionPolicyOf(table) === CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE)

@@ -16,13 +16,18 @@ export function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== ''
 }
 
-/** Whether the object gets this member as a method from its class, and not from a getter or a plain object. */
-export function isMethod(object: object, name: string): boolean {
-  const parent: object | null = Object.getPrototypeOf(object)
-  if (parent === null) return false
-  const member = Object.getOwnPropertyDescriptor(parent, name)
-  if (member === undefined) return isMethod(parent, name)
-  return typeof member.value === 'function' && Object.hasOwn(parent, 'constructor')
+/**
+ * Returns those of the named members that a spread of `object` would drop, or undefined if there are none. It runs for
+ * each transaction, so it allocates nothing for an object literal.
+ */
+export function inheritedMembers(object: object, names: object): Record<string, unknown> | undefined {
+  let inherited: Record<string, unknown> | undefined
+  for (const name in names) {
+    if (Object.prototype.propertyIsEnumerable.call(object, name) || !Object.hasOwn(names, name)) continue
+    const value: unknown = Reflect.get(object, name)
+    if (value !== undefined) inherited = { ...inherited, [name]: value }
+  }
+  return inherited
 }
 
 /**
@@ -54,11 +59,4 @@ type WithoutUndefined<Properties> = { [Key in keyof Properties]?: Exclude<Proper
  */
 export function omitUndefined<Properties extends object>(properties: Properties): WithoutUndefined<Properties> {
   return mapProperties(properties, (value) => value) as WithoutUndefined<Properties>
-}
-
-/** Returns a function that tells whether the object's properties are still the same. It calls no getter. */
-export function watchProperties(object: object): () => boolean {
-  const read = (name: string): unknown => Object.getOwnPropertyDescriptor(object, name)?.value
-  const originals = Object.keys(object).map((name) => ({ name, value: read(name) }))
-  return () => originals.every(({ name, value }) => read(name) === value)
 }

@@ -1,6 +1,6 @@
 /*
  * STORED FORMATS: never reword these strings. They are part of the failure reasons stored in the ledger and the outbox
- * table, including rows of earlier releases, and the code matches stored reasons against them.
+ * table, and the code matches stored reasons against them.
  */
 
 /** The prefix of the stored reason when an event is deferred because of an outage or a conflict. */

@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-sqs'
 import { createSqsClient } from '../aws/sqs-client.ts'
 import { errorName } from '../base/errors.ts'
-import { checkClient, readOptions } from '../base/options.ts'
+import { checkClient, checkOptions } from '../base/options.ts'
 import { checkQueuePair, checkQueueUrl, isFifo } from '../base/queue-urls.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { VARIABLES } from '../deployment/settings.ts'
@@ -40,7 +40,7 @@ type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry &
 
 /** Connects a consumer to its SQS queue and its dead-letter queue. */
 export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
-  const options = readOptions('createSqsQueue', given, OPTIONS)
+  const options = checkOptions('createSqsQueue', given, OPTIONS)
   const { deadLetterQueueUrl, queueUrl } = options
   if (deadLetterQueueUrl == null) {
     const missing = { ...DEAD_LETTERS, example: DEAD_LETTERS.example + (isFifo(String(queueUrl)) ? '.fifo' : '') }

@@ -1,5 +1,5 @@
 import { isText, omitUndefined } from '../base/members.ts'
-import { checkOptions, invalidSetting, withInherited } from '../base/options.ts'
+import { checkOptions, invalidSetting } from '../base/options.ts'
 import { isFifo } from '../base/queue-urls.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -127,8 +127,7 @@ const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyo
  * })
  */
 export function createPublisher(options: PublisherOptions): Publisher {
-  checkOptions('createPublisher', options, OPTIONS)
-  const { name, maxBytes = Number.POSITIVE_INFINITY, send } = withInherited(options, OPTIONS)
+  const { name, maxBytes = Number.POSITIVE_INFINITY, send } = checkOptions('createPublisher', options, OPTIONS)
   if (typeof send !== 'function') throw invalidSetting('send', 'must be a function')
 
   const sizeOf = ({ body }: OutgoingMessage): number => Buffer.byteLength(body)

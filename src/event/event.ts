@@ -92,8 +92,7 @@ export type Event<Data = unknown, Type extends string = string> = {
    */
   readonly headers: Readonly<Record<string, string>>
   /**
-   * When the event was written, in epoch milliseconds. Set only on events from this package's first release, whose id
-   * is a hash of source and key.
+   * When the event was written, in epoch milliseconds. Set only on stored events whose id is a hash of source and key.
    */
   readonly life?: number
 }
@@ -111,9 +110,8 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 const MAX_KEY_BYTES = 1024
 
 /**
- * Returns the id under which the ledger stores an event. A UUID is used unchanged. So is an id from this package's
- * first release, which is a hash of source and key. Any other id becomes `source/id`, because CloudEvents ids are
- * unique only within their source.
+ * Returns the id under which the ledger stores an event. A UUID is used unchanged. So is an id that is a hash of source
+ * and key. Any other id becomes `source/id`, because CloudEvents ids are unique only within their source.
  *
  * Events from two sources can still get the same result, for example if both use the same UUID. The ledger then stores
  * the later event under its {@link sourceQualifiedId}.

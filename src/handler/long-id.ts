@@ -5,16 +5,14 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 
 /**
- * What the ledger knows about an event under the longer id (`source/id`) that an older release used. `done`: the
- * handler has finished the event. `begun`: the handler has started under that id, so retries must use it too to derive
- * the same `ctx.idempotencyKey`.
+ * What the ledger knows about an event under the longer id (`source/id`). `done`: the handler has finished the event.
+ * `begun`: the handler has started under that id, so retries must use it too to derive the same `ctx.idempotencyKey`.
  */
 type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | LedgerUnavailable
 
 /**
- * Checks whether a handler has started or finished an event under the ledger id `source/id`. An older release used that
- * form by mistake for events from the first release, whose id is a hash of their key. Returns undefined if the handler
- * has not run under that id.
+ * Checks whether a handler has started or finished an event under the ledger id `source/id`. Some stored rows have that
+ * form for events whose id is a hash of their key. Returns undefined if the handler has not run under that id.
  */
 export async function readByLongId(
   ledger: Ledger,

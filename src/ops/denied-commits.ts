@@ -8,7 +8,7 @@ import { type CheckedSystem, ledgers, selectsHandler } from './system.ts'
 /** An unfinished event of a handler, and why its last run has not finished it. */
 export type UnfinishedRun = { readonly handler: string; readonly reason: string }
 
-/** Before 0.9.0, only the table told a denied commit from a denied read of the ledger, which runs no handler. */
+/** In this stored reason, only the table tells a denied commit from a denied ledger read, which runs no handler. */
 const FORMER_REASON = new RegExp(`^${WAIT_REASON_PREFIX}(?:AccessDenied|ResourceNotFound)Exception \\(table (.+)\\)$`)
 /** `list` prints only 100 events by default, and more can arrive before the operator runs it. */
 const WHOLE_LIST = 1_000_000

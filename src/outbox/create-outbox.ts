@@ -2,14 +2,13 @@ import { type Clock, systemClock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { isObject, isText } from '../base/members.ts'
-import { invalidSetting, readOptions } from '../base/options.ts'
+import { checkOptions, invalidSetting } from '../base/options.ts'
 import { type Logger, safeInstruments } from '../base/telemetry.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import type { DeliveryKind } from '../transaction/call.ts'
 import { callOrderOf } from '../transaction/call-order.ts'
-import { BUILDER_METHODS } from '../transaction/check-request.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../transaction/commit.ts'
 import { chooseClient, createSession } from '../transaction/dynamo-session.ts'
 import type {
@@ -141,14 +140,14 @@ const OPTIONS = {
   traceparent: true,
   logger: true,
 } satisfies Record<keyof OutboxOptions, true>
-const TRANSACT_OPTIONS = { onExisting: true, send: true } satisfies Record<keyof TransactOptions, true>
+const TRANSACT_OPTIONS = { onExisting: true, send: 'own' } satisfies Record<keyof TransactOptions, true | 'own'>
 const TRANSACTION = {
   writes: true,
   events: true,
   cancels: true,
   onExisting: true,
-  send: true,
-} satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
+  send: 'own',
+} satisfies Record<keyof Parameters<Outbox['transact']>[0], true | 'own'>
 
 const CANCELED =
   'transact dropped an event, because a scheduled event with its key was canceled before. It is never sent. Unless this call is a retry, give it another `key`'
@@ -175,7 +174,7 @@ const TABLE = { option: 'tableName', example: 'outbox-table' }
 export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite>
 export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite>
 export function createOutbox(given: OutboxOptions = {}): Outbox {
-  const options = readOptions('createOutbox', given, OPTIONS)
+  const options = checkOptions('createOutbox', given, OPTIONS)
   const { tableName, region, clock = systemClock, traceparent, logger } = options
   if (tableName === undefined)
     return withVariable({ ...TABLE, variable: VARIABLES.outboxTable }, (name) =>
@@ -196,7 +195,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
   const log = safeInstruments({ logger }).logger
 
   const transact: Outbox['transact'] = async (request, ...[second]: unknown[]) => {
-    const transaction = readOptions('transact', request, TRANSACTION, BUILDER_METHODS)
+    const transaction = checkOptions('transact', request, TRANSACTION)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
     if (isObject(second)) throw invalidSetting('transact', 'takes one argument: { writes, events, cancels }')
 
@@ -215,7 +214,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
     commit,
     transact,
     collect: async (work, transactOptions = {}) => {
-      const settings = readOptions('collect', transactOptions, TRANSACT_OPTIONS, BUILDER_METHODS)
+      const settings = checkOptions('collect', transactOptions, TRANSACT_OPTIONS)
       const { result, ...gathered } = await keepAlive(runWithCollector(work))
       return { ...(await transact({ ...settings, ...gathered })), result }
     },

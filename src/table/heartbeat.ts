@@ -32,17 +32,17 @@ export type Heartbeat = {
    */
   readonly dead?: number
   readonly deadCountedAt?: number
-  /** The configured retention of relayed rows, in seconds. Missing if an older release wrote the heartbeat. */
+  /** The configured retention of relayed rows, in seconds. Missing in some stored heartbeats. */
   readonly keepSeconds?: number
   /**
-   * The hash under which the sweeper stored its routes. Missing if the routes were not stored, as in older releases.
+   * The hash under which the sweeper stored its routes. Missing if the routes were not stored.
    * @hidden
    */
   readonly routesHash?: string
-  /** The version of this package that the sweeper was running. Missing before 0.2.0. */
+  /** The version of this package that the sweeper was running. Missing in some stored heartbeats. */
   readonly packageVersion?: string
   /**
-   * Up to four destinations that the sweep could not send to. Missing if there were none, and before 0.9.0.
+   * Up to four destinations that the sweep could not send to. Missing if there were none.
    * @hidden
    */
   readonly failing?: readonly { readonly destination: string; readonly code: string }[]

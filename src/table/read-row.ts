@@ -73,8 +73,7 @@ export type PendingRow = RowKey & {
    */
   readonly forgotten?: boolean
   /**
-   * Redrive or replay metadata, on a row from this package's first release or from the deprecated `outbox.pull()`. See
-   * {@link noteOf}.
+   * Redrive or replay metadata, on a row that has the attribute `instance` or `claims`. See {@link noteOf}.
    */
   readonly note?: string | undefined
 }
@@ -272,8 +271,8 @@ function usableId(id: string): string {
 }
 
 /**
- * Returns the event id of a legacy row, which is a hash of its source and key. Rows from the first release
- * have an attribute `instance` instead of `id`.
+ * Returns the event id of a legacy row, which is a hash of its source and key. Such rows have an attribute `instance`
+ * instead of `id`.
  */
 function hashedIdOf(image: RowImage, names: RowNames | undefined): string | undefined {
   if (names === undefined || image['v'] === undefined || image['instance'] === undefined) return undefined
@@ -282,8 +281,7 @@ function hashedIdOf(image: RowImage, names: RowNames | undefined): string | unde
 
 /**
  * Returns an outbox row's attribute `note`, in which older code stored redrive or replay metadata. It is read on only
- * two kinds of rows: those from the first release, which have the attribute `instance`, and those from the deprecated
- * `outbox.pull()`, which have `claims`. Returns undefined for other rows.
+ * two kinds of rows: those with the attribute `instance`, and those with `claims`. Returns undefined for other rows.
  */
 export function noteOf(image: RowImage): string | undefined {
   return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined

@@ -24,8 +24,8 @@ export function encodeSent({ at, to }: SentRecord): string {
 }
 
 /**
- * Parses a row's attribute `sent`. Returns undefined if it is missing, which happens if an older release relayed the
- * row, or if DynamoDB rejected the attribute.
+ * Parses a row's attribute `sent`. Returns undefined if it is missing, as in some stored rows, or if DynamoDB rejected
+ * the attribute.
  */
 export function readSent(image: RowImage): SentRecord | undefined {
   const [time = '', ...to] = textOf(image['sent'])?.split(' ') ?? []

@@ -30,9 +30,8 @@ export type TimerRow = RowKey & {
    */
   readonly keepUntil?: number
   /**
-   * Until this time, in epoch seconds, canceled events of this timer may still have their payload. Older releases did
-   * not remove the payload when they canceled an event, so it stays until the event's row expires. Missing if an older
-   * release wrote this timer row.
+   * Until this time, in epoch seconds, canceled events of this timer may still have their payload. In some stored rows,
+   * it stays until the row expires. Missing in some timer rows.
    */
   readonly dataUntil?: number
   /** The TTL, in epoch seconds. */

@@ -1,4 +1,4 @@
-import { checkType, invalidSetting, readOptions } from '../base/options.ts'
+import { checkOptions, checkType, invalidSetting } from '../base/options.ts'
 import { checkForm } from './check-transaction.ts'
 import type { CommitRequest } from './commit.ts'
 import type { ClientKind } from './item-forms.ts'
@@ -12,14 +12,12 @@ const OPTIONS = {
   cancels: true,
   onExisting: true,
   deadline: true,
-  send: true,
-} satisfies Record<keyof CommitRequest, true>
-
-/** The options whose names a class that builds a transaction may also use for its own methods. */
-export const BUILDER_METHODS: readonly string[] = ['send', 'cancels']
+  // A builder's method `send()` may be the one that starts this transaction.
+  send: 'own',
+} satisfies Record<keyof CommitRequest, true | 'own'>
 
 export function checkRequest(given: CommitRequest): CommitRequest {
-  const request = readOptions('transaction', given, OPTIONS, BUILDER_METHODS)
+  const request = checkOptions('transaction', given, OPTIONS)
   const { writes, events, cancels = [], onExisting, send } = request
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')

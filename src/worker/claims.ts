@@ -3,7 +3,7 @@ import { dynamoReason } from '../aws/unusable-key.ts'
 import type { Backoff } from '../base/backoff.ts'
 import { failureReason } from '../base/errors.ts'
 import { checkShortName } from '../base/handler-names.ts'
-import { checkOptions, checkRange, readOptions } from '../base/options.ts'
+import { checkOptions, checkRange } from '../base/options.ts'
 import { checkBackoff, RANGES } from '../base/retry-options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
@@ -118,7 +118,7 @@ const PERMANENT =
  * }
  */
 export function createClaimer(given: ClaimerOptions): Claimer {
-  const options = readOptions('createClaimer', given, OPTIONS)
+  const options = checkOptions('createClaimer', given, OPTIONS)
   if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
   const { consumer, handler } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`

@@ -60,9 +60,9 @@ type OpenEvent = {
   readonly id: string
   readonly event: Event | undefined
   /**
-   * For an event from this package's first release: its creation time. Such an event's id is a hash of its source and
-   * key, so reusing the key repeats the id. The ledger uses this time to distinguish events with the same id. Undefined
-   * for other events.
+   * For an event with a hashed id: its creation time. Such an event's id is a hash of its source and key, so reusing
+   * the key repeats the id. The ledger uses this time to distinguish events with the same id. Undefined for other
+   * events.
    */
   readonly life: number | undefined
   readonly jobs: readonly Job[]

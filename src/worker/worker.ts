@@ -1,7 +1,7 @@
 import { dynamoReason } from '../aws/unusable-key.ts'
 import { chunksOf } from '../base/chunks.ts'
 import { omitUndefined } from '../base/members.ts'
-import { checkRange, invalidSetting, readOptions } from '../base/options.ts'
+import { checkOptions, checkRange, invalidSetting } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
@@ -98,7 +98,7 @@ const MAX_DOUBLINGS = 14
  * await runWorker({ name: 'mail', source: 'shop', handlers: [sendReceipt], signal: stop.signal })
  */
 export async function runWorker(given: WorkerOptions): Promise<void> {
-  const options = readOptions('runWorker', given, WORKER_OPTIONS)
+  const options = checkOptions('runWorker', given, WORKER_OPTIONS)
   const concurrency = checkRange('concurrency', options.concurrency, CONCURRENCY)
   const idleMs = checkRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options

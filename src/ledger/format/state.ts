@@ -3,9 +3,8 @@ import type { Item } from './items.ts'
 import { type Deferral, type LedgerRow, NEVER_DUE, NEVER_EXPIRES, type Turn } from './ledger-row.ts'
 
 /*
- * Older releases share the table and know only five `status` values, so a row's full state is derived from several
- * attributes. This file derives it, and `transitions.ts` changes it. See docs/internals/ledger.md for the state
- * diagram.
+ * The stored format has only five `status` values, so a row's full state is derived from several attributes. This file
+ * derives it, and `transitions.ts` changes it. See docs/internals/ledger.md for the state diagram.
  */
 
 export type LedgerState =
@@ -168,8 +167,8 @@ export function deferralOf(row: LedgerRow | undefined): Deferral | undefined {
 
 /**
  * Whether a replay must start at the first page, even if the ledger row has a pagination cursor. That is the case if
- * the handler has finished the event before. The cursor is then a leftover from an older release, or from a replay that
- * was discarded halfway.
+ * the handler has finished the event before. The cursor is then a leftover, for example from a replay that was
+ * discarded halfway.
  */
 export function restartsPages(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' || (isDone(row) && wasHandled(row))
@@ -219,8 +218,8 @@ export function hasLetter(row: LedgerRow | undefined): boolean {
 
 /**
  * Whether the handler's `when` filter skipped the event. The claim that skipped it copied its fencing token to
- * `declinedBy`, so the two stop matching if a replay claims the event again. A boolean flag would not work, because an
- * older release would not clear it.
+ * `declinedBy`, so the two stop matching if a replay claims the event again. A boolean flag would not work, because a
+ * claim does not clear it.
  */
 export function isDeclined(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' && row?.declinedBy === row?.token

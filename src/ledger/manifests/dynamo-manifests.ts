@@ -44,7 +44,7 @@ export type Manifest = ConsumerOutline & {
   readonly packageVersions?: Readonly<Record<string, number>>
   /**
    * The handlers' rate limits, according to the process that last updated this item. They are not part of the `version`
-   * hash. Absent if that process has no rate limits, or runs an older release.
+   * hash. Absent if that process has no rate limits, and in some stored manifests.
    */
   readonly limits?: readonly DeclaredLimit[]
 }
@@ -67,7 +67,7 @@ const MIN_KEEP_SECONDS = 400 * 86_400
 
 /**
  * The prefix of the attributes that record when a consumer last ran with each release of this package, such as
- * `v:0.4.0`. Each release has its own attribute, so that two releases running side by side do not overwrite each other.
+ * `v:1.2.3`. Each release has its own attribute, so that two releases running side by side do not overwrite each other.
  */
 const SEEN_WITH = 'v:'
 

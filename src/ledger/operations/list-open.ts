@@ -188,7 +188,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
     const place = String(item['openKey'])
     if (place === listedLetter || (group !== undefined && groupInSortKey(place) !== group)) return false
     const row = parseLedgerRow(item)
-    // Skip finished and expired rows. Older releases of this package do not remove a finished row from the GSI.
+    // Skip finished and expired rows. Some finished rows are still in the GSI.
     if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
     if (row?.letter !== undefined) listedLetter = letterSortKey(place)
     return true

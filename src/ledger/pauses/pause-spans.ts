@@ -5,11 +5,11 @@ import { NEVER_DUE } from '../format/ledger-row.ts'
  * The pause history of a handler or consumer. `verify` excludes paused time when it decides whether an event is
  * overdue.
  *
- * When was it paused? Normally the stored spans say so. But an older release stores only the end of a pause, in `until`
+ * When was it paused? Normally the stored spans say so. But some stored pauses have only the end of a pause, in `until`
  * or `resumed`. So if no span reaches such an end, all time before it counts as paused.
  */
 
-/** The start and end of a pause, in epoch milliseconds. The start is 0 if an older release did not record it. */
+/** The start and end of a pause, in epoch milliseconds. The start is 0 if it was not recorded. */
 export type Span = readonly [since: number, until: number]
 
 /**

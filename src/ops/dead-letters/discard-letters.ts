@@ -22,7 +22,7 @@ import type { UnstoppedHandlers } from './unstopped-handlers.ts'
  * Which ledger rows does `discard` close for a dead letter? That depends on where its SQS message is.
  *
  * - Normally the ledger stores the message with the handler's row. That one row is closed.
- * - The message can also exist only in the DLQ, because an older release sent it or SQS moved it there. It can then be
+ * - The message can also exist only in the DLQ, for example because SQS moved it there. It can then be
  *   for several handlers. Their rows are closed, and each handler without a row gets a closed one, so that a replay
  *   does not run the event.
  *

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { isText } from '../../base/members.ts'
-import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, findEvent, isStored } from '../find/find-event.ts'
 import { separatorText } from '../find/pasted-id.ts'
@@ -52,7 +52,7 @@ export async function discardRelated(
   ref: EventRef,
   options: DiscardRelatedOptions,
 ): Promise<DiscardRelatedSummary> {
-  return (await stopFanOut(outbox, ref, withInherited(options, OPTIONS))).summary
+  return (await stopFanOut(outbox, ref, checkOptions('discardRelated', options, OPTIONS))).summary
 }
 
 /** Like {@link discardRelated}, but also tells the stopped work apart from the precautions. */

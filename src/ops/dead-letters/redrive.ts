@@ -1,6 +1,6 @@
 import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { omitUndefined } from '../../base/members.ts'
-import { checkRange, invalidSetting, readOptions } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { isMisencoded, MISENCODED } from '../find/pasted-id.ts'
@@ -191,7 +191,7 @@ export type RedriveSummary = WithSkippedChecks &
  * console.log(`${done} sent again, ${kept} left`)
  */
 export async function redrive(system: OutboxSystem, given: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
-  const options = readOptions('redrive', given, { ...OPTIONS, as: true })
+  const options = checkOptions('redrive', given, { ...OPTIONS, as: true })
   const { as } = options
   if (as === undefined) return actOnSelection('redrive', system, options)
 
@@ -220,7 +220,7 @@ export async function redrive(system: OutboxSystem, given: RedriveOptions & Rena
  * unchanged.
  */
 export async function discard(system: OutboxSystem, given: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
-  const options = readOptions('discard', given, { ...OPTIONS, retrying: true, parked: true })
+  const options = checkOptions('discard', given, { ...OPTIONS, retrying: true, parked: true })
   if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   return actOnSelection('discard', system, options)
 }

@@ -29,7 +29,7 @@ type Visit = {
   readonly known: Set<string>
   /** The copies whose events this run has taken up, so that it can recognize them if they return. */
   readonly taken: ReturnType<typeof createRedriveTracker>
-  /** Whether to save the remaining messages in the ledger, if an older release has kept them only in the DLQ. */
+  /** Whether to save the remaining messages in the ledger, if they are only in the DLQ. */
   readonly storesCopies: boolean
   /** The number of deleted copies whose dead letters were resolved before this run. */
   cleared: number

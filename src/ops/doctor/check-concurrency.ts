@@ -98,7 +98,7 @@ function functionOf(name: string): string {
   return withoutQualifier(name).replace(/^.*:/, '')
 }
 
-/** One note for each kind of error. A role from an earlier release lacks the permission, and must still pass. */
+/** One note for each kind of error. */
 function unread(reservations: NonNullable<Deployment['reservations']>): readonly Finding[] {
   return [...Map.groupBy(reservations, ({ error }) => error)].flatMap(([reason, functions]): Finding[] => {
     if (reason === undefined) return []

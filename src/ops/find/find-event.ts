@@ -244,8 +244,8 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
   ).filter(fits)
 
-  // Reading the outbox row needs the event's source and key. Ledger rows from older releases lack them, so look for the
-  // event's message in the DLQs, which has them.
+  // Reading the outbox row needs the event's source and key. Some ledger rows lack them, so look for the event's
+  // message in the DLQs, which has them.
   const mayHaveCopy =
     event.ledgerEntries.length === 0 || event.ledgerEntries.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {

@@ -113,7 +113,7 @@ async function locateById(system: CheckedSystem, text: string): Promise<RowLocat
     if (forgotten) return 'forgotten'
     if (ledgerEntries.length === 0) continue
 
-    // Ledger rows of older releases lack the event's names, and another program may have stored its row under any key.
+    // Some ledger rows lack the event's names, and another program may have stored its row under any key.
     const isKeyKnown = names !== undefined && !needsScan
     return isKeyKnown ? 'expired' : 'not-found'
   }

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { isText, omitUndefined } from '../../base/members.ts'
-import { invalidSetting, withInherited } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ExpandedSelection, Selection } from '../selection.ts'
@@ -45,7 +45,7 @@ export async function resolveIds(
   given: SearchOptions = {},
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
-  const options = withInherited(given, SEARCH_OPTIONS)
+  const options = checkOptions('resolveIds', given, SEARCH_OPTIONS)
   checkBooleans(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')

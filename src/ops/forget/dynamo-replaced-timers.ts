@@ -12,8 +12,7 @@ import type { CheckedSystem } from '../system.ts'
 
 /**
  * If the event belongs to a named timer, finds the events that this timer scheduled earlier and that still contain
- * data. Older releases did not erase the previous event's payload when a timer was rescheduled. Finding those rows
- * requires a table scan.
+ * data. Some stored rows of a rescheduled timer still have their payload. Finding those rows requires a table scan.
  */
 export async function findReplacedTimers(
   system: CheckedSystem,
@@ -30,7 +29,7 @@ export async function findReplacedTimers(
 
   if (!(await mayScan(system, search))) {
     if (pointerKey !== undefined)
-      search.unchecked.add('earlier events of its timer, whose data an older version has kept: --scan finds them')
+      search.unchecked.add('earlier events of its timer, whose data may still be stored: --scan finds them')
     return []
   }
 

@@ -1,5 +1,5 @@
-import { omitUndefined } from '../../base/members.ts'
-import { readOptions, withInherited } from '../../base/options.ts'
+import { inheritedMembers, omitUndefined } from '../../base/members.ts'
+import { checkOptions } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { RowNames } from '../../table/row.ts'
 import { checkBooleans } from '../check-booleans.ts'
@@ -201,7 +201,7 @@ function checkCall(
   resumption: Resumption,
 ): ForgetCall {
   // The steps read the options after their requests, when the caller may have reused its object.
-  const options = { ...readOptions('forget', givenOptions, OPTIONS) }
+  const options = { ...checkOptions('forget', givenOptions, OPTIONS) }
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
   const system = checkSystem('forget', givenSystem)
@@ -215,10 +215,10 @@ function checkCall(
 
 /** Throws `INVALID_SETTING` unless the reference names a group. Returns it with its inherited members. */
 function checkGroup(given: GroupRef): GroupRef {
-  const ref = withInherited(given, { source: true, group: true })
+  const ref = { ...given, ...inheritedMembers(given, { source: true, group: true }) }
   // An object with getters for a group and for an id or key is one event of that group, and must not erase the others.
-  const names = ref === given ? ref : withInherited(given, { source: true, group: true, id: true, key: true })
-  checkRef('forget', { ...names, sequence: 0 })
+  const isOwn = Object.hasOwn(given, 'source') && Object.hasOwn(given, 'group')
+  checkRef('forget', { ...ref, ...(!isOwn && inheritedMembers(given, { id: true, key: true })), sequence: 0 })
   return ref
 }
 

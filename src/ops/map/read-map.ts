@@ -252,9 +252,7 @@ function noteOn(
 ): string | undefined {
   const unknown = handlers === undefined ? 'Its handlers are not known' : 'The types of its handlers are not known'
   const why =
-    manifests === undefined
-      ? 'you may not read its ledger'
-      : 'it has had no event yet, or runs an older version of this package'
+    manifests === undefined ? 'you may not read its ledger' : 'it has had no event yet, or may not write to its ledger'
 
   const isOpen = lastRun === undefined && (shown.length === 0 || shown.some(({ takes }) => takes.length === 0))
   const isSample = lastRun === undefined && handlers === undefined && shown.length > 0
@@ -297,7 +295,7 @@ function sourcesOf(routes: readonly RouteOutline[]): SystemMap['sources'] {
 /**
  * Finds the workers: long-running consumers that poll the outbox table, and are not listed in the system's
  * configuration. A worker records its handlers in the ledger, as a Lambda consumer does, but without a queue URL.
- * Workers of older releases record nothing, so they are found through the ledger rows of their events.
+ * A worker that has recorded nothing is found through the ledger rows of its events.
  */
 function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly MappedConsumer[] {
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)

@@ -39,8 +39,8 @@ export async function findPauseLedgers(
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
 
-  // Consumers record their handler names, but after a rollback to an older release that list may be outdated. So if
-  // `name` is not listed, also look for it in the ledger rows.
+  // Consumers record their handler names, but that list is outdated if its last write failed. So if `name` is not
+  // listed, also look for it in the ledger rows.
   const isRecorded = hasRun || areDeclared(owners)
   const all = await Promise.all(
     ledgers(system).map(async (ledger) => {
@@ -84,8 +84,9 @@ function listedIn(
 }
 
 /**
- * Collects handler names from a sample of ledger rows, for older releases that do not record a list of their handlers.
- * The sample may miss the handler `name`, so this also looks for its retrying and dead events in the GSI.
+ * Collects handler names from a sample of ledger rows, for `processOnce` and for consumers that have not recorded a
+ * list of their handlers. The sample may miss the handler `name`, so this also looks for its retrying and dead events
+ * in the GSI.
  */
 async function handlersOnRows(ledger: LedgerTable, name: string): Promise<readonly string[]> {
   const names = new Set<string>()

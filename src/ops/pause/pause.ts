@@ -1,6 +1,6 @@
 import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { omitUndefined } from '../../base/members.ts'
-import { checkOptions, invalidSetting, readOptions } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
 import { checkBooleans } from '../check-booleans.ts'
@@ -64,7 +64,7 @@ export type PauseReport = KnownNames & {
  * await pause(system, { name: 'billing/charge-card', by: 'on-call' })
  */
 export async function pause(system: OutboxSystem, given: PauseOptions): Promise<PauseReport> {
-  const options = readOptions('pause', given, PAUSE)
+  const options = checkOptions('pause', given, PAUSE)
   checkBooleans(options, ['dryRun'])
   const checked = checkTarget('pause', system, options)
   const { name, until, dryRun } = options

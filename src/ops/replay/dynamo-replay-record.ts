@@ -95,9 +95,8 @@ export async function beginReplay(
 }
 
 /**
- * Reads a replay's checkpoint record in the format of the first release. A replay that was interrupted before an
- * upgrade must resume with its original id (`round`). With a new id, handlers would run the already replayed events a
- * second time.
+ * Reads a replay's checkpoint record in the legacy format. A replay that was interrupted before an upgrade must resume
+ * with its original id (`round`). With a new id, handlers would run the already replayed events a second time.
  */
 export async function findFormerReplay(
   { dynamo, outboxTable, clock }: CheckedSystem,
@@ -131,8 +130,8 @@ export async function endReplay(system: CheckedSystem, { name, round }: ReplayRe
 }
 
 /**
- * A replay as `listReplays` returns it. `changed` is the time of its last checkpoint, in epoch milliseconds. Older
- * releases store neither `changed` nor `command`.
+ * A replay as `listReplays` returns it. `changed` is the time of its last checkpoint, in epoch milliseconds. Some
+ * stored records have neither `changed` nor `command`.
  */
 export type ListedReplay = Omit<ReplayRecord, 'position'> & {
   readonly by: string
@@ -142,7 +141,7 @@ export type ListedReplay = Omit<ReplayRecord, 'position'> & {
 }
 
 /**
- * Lists all unexpired replay records, except those in the format of the first release. Rejects with AWS SDK errors.
+ * Lists all unexpired replay records, except those in the legacy format. Rejects with AWS SDK errors.
  */
 export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem): Promise<readonly ListedReplay[]> {
   if (outboxTable === undefined) return []
@@ -185,9 +184,8 @@ function recordOf(name: string, item: Attributes): ReplayRecord {
 }
 
 /**
- * Parses a replay's checkpoint, which is stored in `position`, or in `afterPk` and `afterSk` by older releases. If an
- * older release restarts a replay, it leaves the previous replay's `position` behind. So `position` is used only if it
- * has this replay's id (`round`).
+ * Parses a replay's checkpoint, which is stored in `position`, or in `afterPk` and `afterSk`. A record with those two
+ * can still have the previous replay's `position`. So `position` is used only if it has this replay's id (`round`).
  */
 function positionOf({ round, position, afterPk, afterSk }: Attributes): Position | undefined {
   const stored: (Position & { readonly round: number }) | null = JSON.parse(position?.S ?? 'null')

@@ -37,9 +37,9 @@ const functionName = (frame: string): string => frame.replace(/^async |\d* \(.*/
 const HANDLER_CALL = /^(Object\.)?runOutboxHandler/
 
 /**
- * Release 0.8.0 has no such function, and a user's own functions can be named `run` and `handle`. So its whole sequence
- * of callers must match, up to `callHandler` or the end of the stored stack: `Object.run handle Object.run run`, where
- * each of the last two may be missing.
+ * Some stored stacks have no such function, and a user's own functions can be named `run` and `handle`. So the whole
+ * sequence of callers must match, up to `callHandler` or the end of the stored stack: `Object.run handle Object.run
+ * run`, where each of the last two may be missing.
  */
 const HANDLER_CALL_OF_0_8_0 = /^Object\.run handle( Object\.run)?( run)?( callHandler|$)/
 
@@ -61,8 +61,8 @@ const PACKAGE_FRAMES = [
 const isPackageFrame = (frame: string): boolean => PACKAGE_FRAMES.some((pattern) => pattern.test(frame))
 
 /**
- * Formats a stored stack frame. Older releases kept only the last `MAX_FRAME_LENGTH` characters of a long frame, so it
- * can begin in the middle of a folder's name: `dules/shop/index.js:1:2)` is shown as `…/shop/index.js:1:2`.
+ * Formats a stored stack frame. Some rows have only the last `MAX_FRAME_LENGTH` characters of a long frame, so it can
+ * begin in the middle of a folder's name: `dules/shop/index.js:1:2)` is shown as `…/shop/index.js:1:2`.
  */
 export function frameText(frame: string): string {
   if (frame.length < MAX_FRAME_LENGTH) return frame

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/members.ts'
-import { checkRange, readOptions } from '../../base/options.ts'
+import { checkOptions, checkRange } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
@@ -154,7 +154,7 @@ export async function readInternalEventView(
   given: ShowOptions,
   findFunction: FindFunction = () => ({}),
 ): Promise<InternalEventView | undefined> {
-  const options = readOptions('showEvent', given, OPTIONS)
+  const options = checkOptions('showEvent', given, OPTIONS)
   checkBooleans(options, ['data', 'scanLedgers', 'totals'])
   const ref = checkRef('showEvent', target)
   const checked = checkSystem('showEvent', system)
@@ -277,8 +277,7 @@ async function showLost(system: CheckedSystem, { id, needsScan }: FoundEvent): P
 const SHORT_QUEUES = 1000
 
 /**
- * Searches the DLQs for messages of this event that the ledger does not store: those sent by an older release, or moved
- * there by SQS.
+ * Searches the DLQs for messages of this event that the ledger does not store, such as those that SQS moved there.
  */
 async function findCopies(
   system: CheckedSystem,

@@ -59,9 +59,9 @@ const isUnfinished = ({ isExcused, handlerRecords }: Loss): boolean =>
   !isExcused && !handlerRecords.some(({ row }) => isDone(row))
 
 /**
- * Whether the event may have no ledger row simply because the consumer ignores its type. Consumers on older releases do
- * not record their event types, so for them this has to be guessed. If the ledger has any rows, the consumer can
- * evidently write there, so assume that it ignored the event.
+ * Whether the event may have no ledger row simply because the consumer ignores its type. If the consumer has not
+ * recorded its event types, this has to be guessed. If the ledger has any rows, the consumer can evidently write there,
+ * so assume that it ignored the event.
  */
 async function mayIgnore({ recipient: { lastRun, ledger } }: Loss): Promise<boolean> {
   return lastRun === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined

@@ -18,7 +18,7 @@ export type Verified = {
   readonly at?: number
   /** The number of deliveries (one event sent to one destination) that the last run counted. */
   readonly checked: number
-  /** How many of the counted deliveries were looked up in a ledger. Absent if the verifier is from an older release. */
+  /** How many of the counted deliveries were looked up in a ledger. Absent in some stored results. */
   readonly lookedUp?: number
   /**
    * How many deliveries could not be traced to a ledger, including those to destinations other than consumers. Run

@@ -19,7 +19,7 @@ export type DlqCopy = {
   /**
    * How the DLQ message relates to the ledger:
    * - `stored`: the ledger also stores the message.
-   * - `only`: it exists only in the DLQ, because an older release sent it or SQS moved it there.
+   * - `only`: it exists only in the DLQ, for example because SQS moved it there.
    * - `resolved`: it is stale. The event has since been handled, discarded, erased, or dead-lettered again.
    */
   readonly kind: 'stored' | 'only' | 'resolved'
@@ -115,9 +115,9 @@ function isOutdated(round: number, row: LedgerRow): boolean {
 }
 
 /**
- * Older releases kept a dead letter's message only in the DLQ. This copies such a message into the ledger, so that it
- * survives the DLQ's retention period. It does nothing unless the ledger row is dead. The write is rejected if the row
- * has changed in the meantime, or if `forget` has erased the event.
+ * A dead letter's message can be only in the DLQ. This copies such a message into the ledger, so that it survives the
+ * DLQ's retention period. It does nothing unless the ledger row is dead. The write is rejected if the row has changed
+ * in the meantime, or if `forget` has erased the event.
  */
 export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: DlqCopy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)

@@ -43,9 +43,8 @@ type Options = {
   readonly signal?: AbortSignal | undefined
   readonly unchecked: SkippedChecks
   /**
-   * The ledger rows of the events that the caller is looking for. A DLQ message from an older release has no readable
-   * event id if its body is in a custom format. Such a message is matched to one of these rows by its SQS deduplication
-   * id.
+   * The ledger rows of the events that the caller is looking for. Some DLQ messages have no readable event id if their
+   * body is in a custom format. Such a message is matched to one of these rows by its SQS deduplication id.
    */
   readonly named?: readonly LedgerEntry[]
   /**

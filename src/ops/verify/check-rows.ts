@@ -114,7 +114,7 @@ export function isProvenFinished(
   if (!handlerRecords.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
 
   // The batch read covers only the handlers that the consumer has recorded. Ledger rows without a `version` may come
-  // from an older release that recorded none, so there may be other, unfinished handlers.
+  // from a consumer that recorded none, so there may be other, unfinished handlers.
   if (handlerRecords.length > 0 && handlerRecords.every(({ row }) => row?.version === undefined)) return false
 
   const { status } = classifyDelivery(event, handlerRecords, recipient, times)

@@ -11,9 +11,9 @@ import { addCount, type CountedLosses, isSameKind, type RecordedLoss, type Recor
 
 /*
  * The verifier keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any further ones are listed
- * in immutable overflow items, called pages in the code. The state item still counts those events, so `status` and
- * older releases get the correct total without reading the overflow items. If an overflow item is missing, its event
- * ids are gone, but the alarm still fires.
+ * in immutable overflow items, called pages in the code. The state item still counts those events, so `status` gets the
+ * correct total without reading the overflow items. If an overflow item is missing, its event ids are gone, but the
+ * alarm still fires.
  */
 
 /**

@@ -18,7 +18,7 @@ export type VerifierState = {
   readonly losses: RecordedLosses
   /** The result of the last complete run. */
   readonly last?: Pick<Findings, 'checked' | 'waiting' | 'unknown'> & {
-    /** How many deliveries the run looked up in a ledger. Absent in results from older releases. */
+    /** How many deliveries the run looked up in a ledger. Absent in some stored results. */
     readonly lookedUp?: number
     readonly began: number
     readonly ended: number

@@ -83,7 +83,7 @@ export function createOrderWatch({ recipients }: VerifyContext): OrderWatch {
 
   /**
    * Whether the row's event goes to this consumer. Normally the row's `sent` attribute lists the destinations. Pending
-   * rows and rows from older relays lack it, so check whether the consumer subscribes to the type.
+   * rows and some stored rows lack it, so check whether the consumer subscribes to the type.
    */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).some(isSame(recipient))) ??

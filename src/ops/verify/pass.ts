@@ -29,7 +29,7 @@ export type VerifyPass = {
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
   readonly lane: GroupScanState
-  /** Absent in checkpoints from older releases, which also leave it unchanged when they continue a scan. */
+  /** Absent in some stored checkpoints, and in others it lags behind the scan. */
   searches?: GroupSearches
   /** How many outbox rows and ledger GSI items the run has read. */
   seen: number

@@ -88,8 +88,8 @@ export function collectLosses(
       if (same !== undefined) again.add(same)
       else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
 
-      // Backfill `type` and `sentAt`, which older releases did not record. They are needed to describe the event after
-      // its outbox row has expired.
+      // Backfill `type` and `sentAt`, which some stored losses lack. They are needed to describe the event after its
+      // outbox row has expired.
       if (same !== undefined && event !== undefined) Object.assign(same, { type: event.type, sentAt: event.sentAt })
     }
   }

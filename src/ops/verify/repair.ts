@@ -197,8 +197,8 @@ function rerunsOf({ handlerRecords }: Loss, handlers: readonly string[]): readon
 
   /**
    * Returns the round of the lost message: 0 for the original delivery, or higher for a redrive. A lost redrive is
-   * normally resent from the copy in the ledger, without this function. The exception is a dead letter from an older
-   * release, which saved no copy.
+   * normally resent from the copy in the ledger, without this function. The exception is a dead letter whose row has no
+   * copy.
    */
   function roundOf(name: string): number {
     const row = handlerRecordsOf([name], handlerRecords)[0]?.row

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
-import { checkOptions, checkRange, invalidSetting, readOptions, withInherited } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
@@ -104,7 +104,7 @@ export async function verifyAndTell(
   onListed?: VerifyCall['onListed'],
 ): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
-  const options = withInherited(given, OPTIONS)
+  const options = checkOptions('verify', given, OPTIONS)
   checkVerify(system, options)
 
   const pass = beginPass(system.clock.now())
@@ -124,7 +124,7 @@ export async function verifyAndTell(
 /** The options choose one of four modes: accept, only report, plan a repair, or repair. */
 function runMode(call: VerifyCall, options: VerifyOptions): Promise<VerifyResult> {
   const { accept, repair, dryRun, afterSeconds, perSecond = PER_SECOND.default } = options
-  const sign = (who: Signed, at: number) => auditFields({ ...withInherited(who, SIGNED), at })
+  const sign = (who: Signed, at: number) => auditFields({ ...checkOptions('verify', who, SIGNED), at })
 
   if (accept !== undefined) return acceptLosses(call, () => sign(accept, call.check.times().now))
   if (repair === undefined) return reportLosses(call, { watchesRecent: afterSeconds === undefined })
@@ -169,7 +169,7 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
   for (const [path, who] of Object.entries({ repair, accept })) {
     if (who === undefined) continue
     // Called only because it throws for an invalid `by` or `reason`.
-    auditFields({ ...readOptions(path, who, SIGNED), at: 0 })
+    auditFields({ ...checkOptions(path, who, SIGNED), at: 0 })
   }
   if (accept !== undefined && accept.reason === undefined)
     throw invalidSetting('accept.reason', 'must be set: say why you accept these events as they are')

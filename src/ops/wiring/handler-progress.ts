@@ -129,7 +129,7 @@ export function progressAmong(
  * Whether `forget` keeps handlers from running this event. `forget` records the erasure in both the outbox row and the
  * ledger, and normally either record is enough.
  *
- * For an event from an older release (`life` is set), only the outbox row counts. Its id is a hash of its key, so the
+ * For an event with a hashed id (`life` is set), only the outbox row counts. Its id is a hash of its key, so the
  * ledger's record may be about an earlier event with the same key.
  */
 function isStoppedByForget({ row, forgotten, isEnded }: StoredEvent, life: number | undefined): boolean {

@@ -103,8 +103,8 @@ export type Identity = {
 }
 
 /**
- * Whether a ledger row belongs to this event. The id alone is not enough. Another source may use the same id. And older
- * releases derived the id from the event's key, so it repeats when a key is reused.
+ * Whether a ledger row belongs to this event. The id alone is not enough. Another source may use the same id. And a
+ * hashed id is derived from the event's key, so it repeats when a key is reused.
  */
 export function isSameEvent({ source, life }: Identity, row: Partial<Pick<LedgerRow, 'event' | 'round'>>): boolean {
   const isSameSource = source === undefined || (row.event?.source ?? source) === source

@@ -42,8 +42,7 @@ export function hidesHandlers({ kind }: Uncertainty): boolean {
 }
 
 const ABOUT_CONSUMER = {
-  'no-manifest':
-    'it has never stored its handlers. It has not run yet, has an older version of this package, or lacks write access to its ledger',
+  'no-manifest': 'it has never stored its handlers. It has not run yet, or lacks write access to its ledger',
   'types-unknown': 'its deployed version has not run yet, and does not declare the types of its handlers',
   'version-unknown': 'the version that took the event has not stored its handlers',
   'sometimes-ignored': 'one of its versions ignores the type, and another one handles it',
@@ -55,8 +54,7 @@ const ABOUT_CONSUMER = {
 const ABOUT_EVENT = {
   'foreign-destination':
     'handlers behind a bus or topic, or behind a queue of no known consumer, that have not started',
-  'destinations-not-stored':
-    'handlers that have not started: the relay has not stored where it sent the event. It may have an older version of this package',
+  'destinations-not-stored': 'handlers that have not started: the relay has not stored where it sent the event',
   'routes-not-stored':
     'which consumers get an event that is not sent yet: no sweeper has stored the routes. All that take its type are named',
   'no-trace': 'where some events were sent: their outbox rows were not found, and no known handler takes them',

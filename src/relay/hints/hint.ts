@@ -1,5 +1,5 @@
 import { isText } from '../../base/members.ts'
-import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**
@@ -53,13 +53,13 @@ const QUEUES = { handOver: true, wakeUp: true } satisfies Record<keyof HintQueue
  * Validates the option `hints`, and adds the initial state for its queues. Throws `INVALID_SETTING` if the option is
  * malformed.
  */
-export function openHints(queues: HintQueues = {}): Hints {
-  checkOptions('hints', queues, QUEUES)
+export function openHints(given: HintQueues = {}): Hints {
+  const queues = checkOptions('hints', given, QUEUES)
   if (Object.values(queues).some((send) => typeof send !== 'function'))
     throw invalidSetting('hints', 'must be made by createSqsHints')
 
   return {
-    ...withInherited(queues, QUEUES),
+    ...queues,
     pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0, 'retry-hand-over': 0 },
     nearUntil: new Map(),
     failedAt: new Map(),

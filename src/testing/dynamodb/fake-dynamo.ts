@@ -8,7 +8,7 @@ import {
   type UpdateTimeToLiveInput,
 } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../base/clock.ts'
-import { invalidSetting, readOptions } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'
@@ -114,7 +114,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     luck = () => 0,
     failRequest,
     failPart,
-  } = readOptions('createFakeDynamo', options, OPTIONS)
+  } = checkOptions('createFakeDynamo', options, OPTIONS)
 
   const tables = new Map<string, StoredTable>()
   const requests: { action: string; input: object }[] = []

@@ -1,4 +1,4 @@
-import { invalidSetting, readOptions } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { Reporter } from '../../handler/task/local-report.ts'
 import { type LambdaHandler, LOCAL_REGION, type SqsEvent, type StreamEvent } from '../lambda-events.ts'
 import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
@@ -112,7 +112,7 @@ export function createConnections({
 
   return {
     connectStream: async (given) => {
-      const settings = readOptions('connectStream', given, STREAM_CONNECTION)
+      const settings = checkOptions('connectStream', given, STREAM_CONNECTION)
       checkFilters(settings.filter)
 
       const { table = connection.outboxTable, startingPosition = 'TRIM_HORIZON' } = settings
@@ -132,7 +132,7 @@ export function createConnections({
       )
     },
     connectQueue: (given) => {
-      const settings = readOptions('connectQueue', given, QUEUE_CONNECTION)
+      const settings = checkOptions('connectQueue', given, QUEUE_CONNECTION)
       checkFilters(settings.filter)
 
       const target = findQueue(typeof settings.queue === 'string' ? settings.queue : settings.queue.url)
@@ -146,7 +146,7 @@ export function createConnections({
       return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity, onFinished }))
     },
     schedule: (given) => {
-      const settings = readOptions('schedule', given, SCHEDULE)
+      const settings = checkOptions('schedule', given, SCHEDULE)
       return keep(createSchedule(settings.everyMs, { clock, function: build(settings), onActivity }))
     },
   }

@@ -1,6 +1,6 @@
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../base/clock.ts'
-import { readOptions } from '../../base/options.ts'
+import { checkOptions } from '../../base/options.ts'
 import { createManualClock } from '../clocks.ts'
 import { clientSettings } from '../fake-client.ts'
 import { KIT_DEFAULTS, type LocalQueue } from './local-queue.ts'
@@ -54,7 +54,7 @@ export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
     queueName = 'queue.fifo',
     failRequest,
     refuseEntry,
-  } = readOptions('createFakeSqs', options, OPTIONS)
+  } = checkOptions('createFakeSqs', options, OPTIONS)
 
   const requests: { action: string; entries: number }[] = []
   const { queues, respond } = createSqsService({

@@ -89,9 +89,9 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
 
-  // Duplicates are normally detected by the event's `key`. In this package's first release, an event in a group was
-  // identified by its sequence number instead. So if the call repeats such an old event, treat the call's sequence
-  // numbers as keys too.
+  // Duplicates are normally detected by the event's `key`. If it has a hashed id, an event in a group is identified by
+  // its sequence number instead. So if the call repeats such an old event, treat the call's sequence numbers as keys
+  // too.
   const bySequence = rows.some(({ holds, found }) => holds === 'own' && found === 'equal')
   const keys = rows.filter(({ holds }) => holds === 'key' || (bySequence && holds === 'own'))
   const equal = keys.filter(({ found }) => found === 'equal')

@@ -5,7 +5,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { createSendState, relayRows } from '../../../src/dispatch/relay-rows.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/claim/decide-claim.ts'
-import { createLedger, earlyClaimWritesOf } from '../../../src/ledger/dynamo-ledger.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { NEVER_DUE, NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
@@ -58,7 +58,7 @@ const complete = asOwner((ledger, own) => ledger.complete(own))
 const fail = asOwner((ledger, own) => ledger.fail(own, { ...failure, thrown: describeThrown(new Error('a check')) }))
 const giveUp = asOwner((ledger, own) => ledger.fail(own, { ...failure, due: NEVER_DUE }))
 const release = asOwner((ledger, own) => ledger.release(own, failure))
-const withdraw = asOwner((ledger, own) => earlyClaimWritesOf(ledger)?.withdraw(own) ?? assert.fail('no early claims'))
+const withdraw = asOwner((ledger, own) => ledger.withdraw(own))
 const TURN = { name: 'check', runs: 5, perSeconds: 1, at: 1 }
 const awaitTurn = asOwner((ledger, own) => ledger.limits?.awaitTurn(own, TURN, 1) ?? assert.fail('no limits'))
 const expire: Step = async (handling) => {

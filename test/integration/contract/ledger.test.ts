@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/claim/decide-claim.ts'
 import { toClosed } from '../../../src/ledger/claim/transitions.ts'
-import { createLedger, earlyClaimWritesOf, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
+import { createLedger, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { type LedgerKey, NEVER_DUE } from '../../../src/ledger/format/ledger-row.ts'
 import type { ClaimOutcome } from '../../../src/ledger/ledger.ts'
 import { transact } from '../../../src/ledger/store/dynamo-transactions.ts'
@@ -66,7 +66,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
     it('lets only one concurrent caller claim an event whose unused claim was withdrawn', async () => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
-      const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
+      const withdraw = () => ledger.withdraw(early)
       expect(await withdraw()).toMatchObject({ status: 'written' })
       expect(await ledger.complete(early)).toMatchObject({ status: 'stale' })
       const outcomes = await Promise.all(Array.from({ length: 4 }, () => ledger.claim(request())))
@@ -79,7 +79,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       const discardMissing = () => transact({ ...table, clock }, toClosed(key, { as: 'discarded', now: clock.now() }))
       const early = await claimed()
       expect(await discardMissing()).toBe(false)
-      await earlyClaimWritesOf(ledger)?.withdraw(early)
+      await ledger.withdraw(early)
       expect([await discardMissing(), await discardMissing()]).toEqual([true, false])
     })
 
@@ -88,7 +88,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       const claimFrom = (source: string) => ledger.claim(request({ about: { event: { source, type: 't' } } }))
       const early = claimOf(await claimFrom('shop'))
       await ledger.complete(claimOf(await claimFrom('other')))
-      await earlyClaimWritesOf(ledger)?.withdraw(early)
+      await ledger.withdraw(early)
       expect(await claimFrom('other')).toMatchObject({ status: 'done' })
       expect(await read(key)).toMatchObject({ waits: true })
     })

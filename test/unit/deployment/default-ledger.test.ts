@@ -1,6 +1,6 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { createLedger } from '../../../src/consumer/index.ts'
 import { usesDefaultClient } from '../../../src/deployment/default-ledger.ts'
 
@@ -17,15 +17,6 @@ it.each<[string, () => unknown]>([
   ['is a copy', () => ({ ...createLedger({ tableName }) })],
   ['inherits from one', () => Object.create(createLedger())],
   ['is a proxy', () => new Proxy(createLedger(), {})],
-  ['has a replaced method', () => Object.assign(createLedger(), { claim: vi.fn() })],
-  [
-    'has a patched committer',
-    () => {
-      const ledger = createLedger({ tableName })
-      vi.spyOn(ledger.committer, 'commit')
-      return ledger
-    },
-  ],
 ])('a ledger that %s cannot share the default outbox', (_, create) => {
   expect(usesDefaultClient(create())).toBe(false)
 })

@@ -94,7 +94,7 @@ describe('`verify`', () => {
     const id = await world.lose({})
     world.skip(LATER)
     const unchecked = [
-      'which handlers of shop should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger',
+      'which handlers of shop should get its events: it has never stored its handlers. It has not run yet, or may not write to its ledger',
     ]
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })

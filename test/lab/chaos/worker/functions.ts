@@ -1,4 +1,3 @@
-import assert from 'node:assert/strict'
 import {
   createConsumer,
   createLedger,
@@ -9,7 +8,6 @@ import {
   retryLater,
 } from '../../../../src/consumer/index.ts'
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
-import { allowEarlyClaims, earlyClaimWritesOf } from '../../../../src/ledger/dynamo-ledger.ts'
 import { createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import { runWorker } from '../../../../src/worker/index.ts'
@@ -74,8 +72,6 @@ export function functionOf(processContext: ProcessContext): AnyFunction | undefi
     queue: createSqsQueue({ client: sqs, ...queues[name] }),
     ledger: notingHolds(processContext, notingUnstored(processContext, shared.ledger), () => invocation),
   })
-  // A wrapped ledger gets no early claims, so the test would not cover them.
-  allowEarlyClaims(ledger, earlyClaimWritesOf(shared.ledger) ?? assert.fail('the ledger allows no early claims'))
   const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(processContext, name) })
   return (event, context) => {
     invocation = context.awsRequestId
