@@ -47,7 +47,11 @@ export async function runDemo({ orders: length, seed, signal, say }: DemoOptions
   const ended = new AbortController()
   const restoreSettings = hideUserSettings()
   try {
-    await using aws = await startLocalAws({ tables: { [SHOP_TABLE]: ['pk'] }, onFunctionError: () => {} })
+    await using aws = await startLocalAws({
+      tables: { [SHOP_TABLE]: ['pk'] },
+      setEnv: false,
+      onFunctionError: () => {},
+    })
     const shop = await openShop(aws, { random, killAfterMail, ended: ended.signal })
     if (signal.aborted) return undefined
     return await Promise.race([once(signal, 'abort').then(() => undefined), play(shop, orders, say)])

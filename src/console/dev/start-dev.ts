@@ -11,6 +11,7 @@ import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { deleteTables } from '../../testing/dynamodb/own-tables.ts'
 import { createGapWatch } from '../../testing/gap-watch.ts'
 import { type LocalAws, startLocalAws } from '../../testing/kit/local-aws.ts'
+import { THROUGH_TURBOREPO } from '../../testing/kit/process-env.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
 import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
@@ -69,6 +70,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
   const shownName = (name: string): string =>
     consumers.find((_, n) => nameOf(files[n] ?? '', files) === name)?.resources.name ?? name
   const aws = await startLocalAws({
+    setEnv: false,
     tables,
     onFunctionError: (name, error) =>
       print(`${shownName(name)}: ${withAdvice(String((error as Error)?.message ?? error))}\n`),
@@ -184,8 +186,7 @@ function appEnvironment(consumers: readonly DevConsumer[]): Record<string, strin
     ({ resources: { name, ledgerTable, queueUrl, deadLetterQueueUrl } }) =>
       `${name}=${ledgerTable},${queueUrl},${deadLetterQueueUrl}`,
   )
-  // In its default strict mode, Turborepo 2 removes these variables, and the app would use the user's own AWS account.
-  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' '), TURBO_ENV_MODE: 'loose' }
+  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' '), ...THROUGH_TURBOREPO }
 }
 
 function consoleOf(

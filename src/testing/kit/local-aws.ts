@@ -28,6 +28,7 @@ import { repeatHandlersOf } from './always-retry.ts'
 import { describeFailingHandlers, describePauses } from './failing-handlers.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { describeOtherRegions } from './other-regions.ts'
+import { shareEnvironment, THROUGH_TURBOREPO } from './process-env.ts'
 import { createProgress } from './progress.ts'
 import { createStarters, type Starters } from './start-parts.ts'
 import { readWrittenEvents } from './written-events.ts'
@@ -56,6 +57,12 @@ export type LocalAwsOptions = {
    * instead. Default: the environment variable `DYNAMODB_ENDPOINT`, or `dynoxide` if it is not set.
    */
   readonly dynamoEndpoint?: string
+  /**
+   * Sets the `AWS_` variables of `env`, and `TURBO_ENV_MODE`, in `process.env`. Your code's own AWS clients then use the
+   * kit, and not your account. The variables stay set after `stop`. If they already point to a kit that still runs, they
+   * are left alone. Default: true.
+   */
+  readonly setEnv?: boolean
   /** Called for every invocation that failed, with the function's name. Default: prints one line on standard error. */
   readonly onFunctionError?: (functionName: string, error: unknown) => void
 }
@@ -75,7 +82,7 @@ export type LocalAws = AsyncDisposable &
     readonly clock: Clock
     /**
      * Environment variables that point to the local services and tables. Add them to `process.env` before you run code
-     * that creates its own AWS clients, or that calls `createOutbox()` or `createConsumer()` without passing clients.
+     * that reads a table's name there, such as `createOutbox()` or `createConsumer()` without options for their tables.
      * Other processes can also connect with `connectLocalAws`.
      */
     readonly env: Readonly<Record<string, string>>
@@ -102,8 +109,11 @@ export type LocalAws = AsyncDisposable &
      * due on the way run in order, each at its time. Resolves when nothing runs any more. A wait inside an invocation
      * is not skipped, such as the last few seconds before a rate limit allows a run.
      *
+     * Once for each skipped day, the outbox table's expired items are deleted, so that an old key can be used again. The
+     * ledger and your own tables keep theirs.
+     *
      * From the first call until `stop`, the global `Date` is shifted and keeps ticking. All kits of a process share it,
-     * so do not run such tests concurrently. Workers, the sweeper's schedule, `setTimeout`, child processes and TTL do
+     * so do not run such tests concurrently. Workers, the sweeper's schedule, `setTimeout` and child processes do
      * not follow, nor does a `Date.now` that was captured earlier. Do not combine it with frozen fake timers, or with a
      * pending event under `setSqsOutage`.
      *
@@ -143,6 +153,7 @@ const OPTIONS = {
   alwaysRetry: true,
   speed: true,
   dynamoEndpoint: true,
+  setEnv: true,
   onFunctionError: true,
 } satisfies Record<keyof LocalAwsOptions, true>
 
@@ -170,6 +181,7 @@ const OPTIONS = {
 export async function startLocalAws(options: LocalAwsOptions = {}): Promise<LocalAws> {
   checkOptions('startLocalAws', options, OPTIONS)
   checkType('alwaysRetry', options.alwaysRetry, 'boolean')
+  checkType('setEnv', options.setEnv, 'boolean')
 
   const scale = { speed: options.speed ?? 1, origin: systemClock.now() }
   const clock = skippingClock(withRealTimers(scaledClock(scale), scale.speed))
@@ -266,10 +278,15 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   })
 
   const profile = createEmptyProfile()
+  // The app's table variables come first, so that ours override them. An app table named `ledger` would also set
+  // `LEDGER_TABLE`, which must refer to this package's ledger table, as it does on AWS.
+  const env = { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env, ...THROUGH_TURBOREPO }
+  const endSharing = shareEnvironment(env, options.setEnv ?? true)
   const unwatchKeys = watchKeysOf(tables.outboxTable)
   const stopRepeating = options.alwaysRetry ? repeatHandlersOf(tables.ledgerTable) : undefined
 
   const stop = async (): Promise<void> => {
+    endSharing()
     profile.remove()
     unwatchKeys()
     stopRepeating?.()
@@ -290,9 +307,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     sqs,
     ...tables,
     clock,
-    // The app's table variables come first, so that ours override them. An app table named `ledger` would also set
-    // `LEDGER_TABLE`, which must refer to this package's ledger table, as it does on AWS.
-    env: { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env },
+    env,
     ...connections,
     ...createStarters(connection, {
       ...connections,

@@ -15,6 +15,7 @@ import type { SkippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { createDateShift } from '../shifted-date.ts'
 import { defaultTimeoutMs, type IdleProbe, type Source, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
+import { createExpiry } from './expired-items.ts'
 import type { Progress } from './progress.ts'
 import { readDueTimes } from './start-parts.ts'
 
@@ -56,6 +57,7 @@ export function createLocalTime(kit: Kit): LocalTime {
   const { dynamo, outboxTable, clock, address } = kit.connection
   const { speed } = address.scale
   const shift = createDateShift()
+  const expireBefore = createExpiry(kit.connection)
 
   const nextTimer = async (): Promise<number> =>
     Math.min(...(await readDueTimes(dynamo, outboxTable, SCHEDULED_PREFIX)))
@@ -118,6 +120,7 @@ export function createLocalTime(kit: Kit): LocalTime {
     const relay = isDue && timer === next ? relayFor('advanceTime') : undefined
 
     const ms = Math.min(gap, left)
+    await expireBefore(ms)
     shiftBy(ms)
     call.skipped += ms
     call.steps += 1
@@ -157,6 +160,7 @@ export function createLocalTime(kit: Kit): LocalTime {
       if (next === NEVER) return false
 
       const relay = relayFor('skipToNextEvent')
+      await expireBefore(Math.max(0, next - clock.now()))
       if (shift.isHeld()) shiftBy(Math.max(0, next - clock.now()))
       else clock.skipTo(next)
 

@@ -35,7 +35,7 @@ export type Pipeline = Pick<FastForward, 'include'> & {
 
 /** A local AWS with relay and sweeper, whose clock skips waits. Each source has its own queue, for one test. */
 export async function startPipeline({ sources, also = {} }: PipelineOptions): Promise<Pipeline> {
-  const aws = await startLocalAws({ onFunctionError: () => {} })
+  const aws = await startLocalAws({ setEnv: false, onFunctionError: () => {} })
   const ended = new AbortController()
   const { include } = startFastForward(aws, ended.signal)
   const queues = new Map<string, LocalQueueInfo>()

@@ -12,7 +12,7 @@ import { bodyOf, rowNames, type TestEvent } from './consumer-kit.ts'
 
 /** An outbox with one consumer. No function runs: the test itself adds rows, ledger rows and dead letters. */
 export async function startTablesAndQueues() {
-  const aws = await startLocalAws()
+  const aws = await startLocalAws({ setEnv: false })
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = aws
   const queue = await createQueue(sqs, 'shop', { deadLetter: true })
   const deadLetterQueueUrl = queue.deadLetterUrl ?? ''
