@@ -1,5 +1,6 @@
 import { errorName, propertyOf } from '../../base/errors.ts'
 import type { PublishOutcome } from '../destinations.ts'
+import { isRequestTooLarge, TOO_LARGE } from './too-large.ts'
 
 /* SQS and SNS answer a batch request in the same form. The id of an entry is its index in the request. */
 
@@ -20,6 +21,7 @@ export function entryOutcome(answer: BatchResponse, index: number, classify: Cla
 
 /** Returns the outcome of an entry whose whole request failed with this error. */
 export function requestOutcome(error: unknown, classify: Classify): PublishOutcome {
+  if (isRequestTooLarge(error)) return TOO_LARGE
   const message = propertyOf(error, 'message')
   return classify(plainCode(errorName(error)), typeof message === 'string' ? message : '')
 }

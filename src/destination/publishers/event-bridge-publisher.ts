@@ -18,6 +18,7 @@ import {
 } from '../destinations.ts'
 import { isDeniedByBus } from '../failure-reasons.ts'
 import { createBusEntryBuilder, type Entry, entrySize, faultOf, MAX_REQUEST_BYTES } from './event-bridge-entry.ts'
+import { isRequestTooLarge } from './too-large.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
@@ -135,7 +136,7 @@ function isAboutOneEntry(error: unknown): boolean {
  * the request is over the limit.`, and a proxy in front of it may respond with HTTP 413.
  */
 function isTooLarge(error: unknown): boolean {
-  if (httpStatus(error) === 413) return true
+  if (isRequestTooLarge(error)) return true
   return errorName(error) === 'ValidationException' && /over the limit/i.test(messageOf(error))
 }
 
@@ -174,10 +175,6 @@ function classifyFailure(code: string, message: string): PublishOutcome {
 function messageOf(error: unknown): string {
   const message = propertyOf(error, 'message')
   return typeof message === 'string' ? message : ''
-}
-
-function httpStatus(error: unknown): unknown {
-  return propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode')
 }
 
 /** How long to cache the result that the event bus exists, in milliseconds. */

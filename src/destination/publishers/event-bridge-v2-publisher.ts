@@ -18,6 +18,7 @@ import {
   type PublishOutcome,
   sendTogether,
 } from '../destinations.ts'
+import { isRequestTooLarge, TOO_LARGE } from './too-large.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
@@ -67,10 +68,10 @@ export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOpti
         const { Entries: results } = await client.send(command, signal && { abortSignal: signal })
         return entries.map((_, index) => outcomeOf(results?.[index]))
       },
-      isAboutOneEntry: (error) => errorName(error) === 'InvalidInputException',
-      // AWS does not document which errors are caused by an event's content. So every error is treated as retryable,
-      // and none creates a dead letter.
-      judge: (error) => ({ status: 'failed', reason: errorName(error) }),
+      isAboutOneEntry: (error) => isRequestTooLarge(error) || errorName(error) === 'InvalidInputException',
+      // AWS does not document which errors are caused by an event's content. So every error but HTTP 413 is treated
+      // as retryable.
+      judge: (error) => (isRequestTooLarge(error) ? TOO_LARGE : { status: 'failed', reason: errorName(error) }),
     })
   }
 

@@ -16,6 +16,7 @@ import {
 } from '../destinations.ts'
 import { entryOutcome, plainCode, requestOutcome } from './batch-outcomes.ts'
 import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES, type SnsEntry } from './sns-entry.ts'
+import { isRequestTooLarge } from './too-large.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
@@ -95,6 +96,7 @@ const INVALID_VALUE: readonly string[] = ['ParameterValueInvalid', 'InvalidParam
 
 /** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
 function isAboutOneEntry(error: unknown): boolean {
+  if (isRequestTooLarge(error)) return true
   return ['BatchRequestTooLong', 'InvalidParameter', ...INVALID_VALUE].includes(plainCode(errorName(error)))
 }
 

@@ -23,6 +23,7 @@ import {
 import { entryOutcome, plainCode, requestOutcome } from './batch-outcomes.ts'
 import { dataBody, FORBIDDEN_CHARACTER } from './data-body.ts'
 import { createFieldReader, type MessageAttributes, mapAttributes, messageBytes } from './message-attributes.ts'
+import { isRequestTooLarge } from './too-large.ts'
 
 /** The maximum total size of the messages in one `SendMessageBatch` request: 1 MiB, including attributes. */
 export const MAX_REQUEST_BYTES = 1_048_576
@@ -181,7 +182,7 @@ const ENTRY_ERRORS: ReadonlySet<string> = new Set([
 
 /** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
 function isAboutOneEntry(error: unknown): boolean {
-  return ENTRY_ERRORS.has(plainCode(errorName(error)))
+  return isRequestTooLarge(error) || ENTRY_ERRORS.has(plainCode(errorName(error)))
 }
 
 /**
