@@ -21,13 +21,32 @@ const UNPARSED_URL = /(?<=Failed to parse URL from ) *\S+/g
  * first `@` that precedes a host with a dot or a port, and otherwise at the last one.
  */
 const UNESCAPED_LOGIN = /^([^/]*\/\/)[^/?#:[]*:(?:.*?@(?=[\w-]+[.:][\w.:-]+(?:[/?#]|$))|.*@)/
+/**
+ * The webhooks of chat services, which have their token in the path. Each pattern captures the text before the token.
+ * Most go by the shape of the path, because a client may print it without its host, and a service may be self-hosted.
+ */
+const WEBHOOKS: readonly RegExp[] = [
+  // Slack
+  /(\/services\/T[A-Z\d]{2,20}\/B[A-Z\d]{2,20}\/)[\w-]+/g,
+  /(\bhooks\.slack(?:-gov)?\.com\/[a-z]{1,20}\/(?:[A-Z\d]{1,30}\/){1,3})[\w-]+(?![\w-]|\/[\w[])/g,
+  // Discord
+  /(\/api\/(?:v\d{1,2}\/)?webhooks\/\d{17,20}\/|\bdiscord(?:app)?\.com\/api\/(?:v\d{1,2}\/)?webhooks\/\d{1,20}\/)[\w-]+/g,
+  // Microsoft Teams
+  /(\/webhookb2\/|\boutlook\.office(?:365)?\.com\/webhook\/)[\w@/-]+/g,
+  // Telegram
+  /(\/bot\d{1,20}(?::|%3A))[\w-]+/gi,
+  // Mattermost, and Rocket.Chat
+  /(\/hooks\/)(?:[a-z\d]{26}(?![\w/-])|[a-zA-Z\d]{17,24}\/[a-zA-Z\d]{48}(?![\w-]))/g,
+  // Lark, Webex and Zapier
+  /(\/open-apis\/bot\/(?:v2\/)?hook\/|\bwebexapis\.com\/v1\/webhooks\/incoming\/|\/hooks\/catch\/\d{1,20}\/)[\w-]+/g,
+]
 
 /**
- * Hides the user and password of each URL in a text, and the credentials in its query. got and ky put the request's URL
- * into their error messages. Takes linear time, and a second call changes nothing.
+ * Hides the user and password of each URL in a text, the credentials in its query, and the token of a chat webhook. got
+ * and ky put the request's URL into their error messages. Takes linear time, and a second call changes nothing.
  */
 export function redactUrls(text: string): string {
-  return text
+  return WEBHOOKS.reduce((rest, webhook) => rest.replace(webhook, '$1[hidden]'), text)
     .replace(UNPARSED_URL, hideUnescapedLogin)
     .replace(/:\/\/[^\s/?#"]+@/g, '://[hidden]@')
     .replace(PARAMETER, hideInParameter)

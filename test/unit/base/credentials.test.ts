@@ -20,6 +20,39 @@ it.each([
     expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
 })
 
+it.each([
+  'POST https://hooks.slack.com/services/T024BE7LD/B024BE7LH/SECRET failed with 503',
+  "{ path: '/services/T000/B000/SECRET', status: 429 }",
+  'https://hooks.slack.com/triggers/E024BE7LD/6345678901234/SECRET',
+  'https://hooks.slack.com/workflows/T024BE7LD/A024BE7LH/442345678901234567/SECRET',
+  'https://discord.com/api/webhooks/123456789012345678/SECRET?wait=true',
+  '(https://ptb.discordapp.com/api/v10/webhooks/123456789012345678/SECRET/messages/1)',
+  'https://shop.webhook.office.com/webhookb2/SECRET: Timeout',
+  'https://api.telegram.org/bot123456789:SECRET/sendMessage',
+  'https://chat.shop.example/hooks/SECRET, retrying',
+  'https://open.larksuite.com/open-apis/bot/v2/hook/SECRET',
+])("hides only the token of a chat's webhook in %s", (text) => {
+  const hidden = text.replaceAll('SECRET', '[hidden]')
+  for (const secret of ['x7kq9m3wz1hb5tj8rn4cy6pdfa', '[hidden]'])
+    expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
+})
+
+it.each([
+  'https://api.shop.example/webhooks/0b9e5c1a-7c1e-4a53-9d0e-3f1b2a4c5d6e/retry',
+  'https://hooks.shop.example/hooks/01ARZ3NDEKTSV4RRFFQ69G5FAV',
+  'https://api.shop.example/api/webhooks/17/deliveries',
+  'https://api.shop.example/services/billing/invoices/in_1MtHbELkdIwHu7ixl4OzzPMv',
+  'https://sqs.us-east-1.amazonaws.com/111111111111/hooks.fifo',
+  'arn:aws:dynamodb:us-east-1:111111111111:table/webhooks/stream/2027-01-15T08:00:00.000',
+])('finds no token in %s', (text) => {
+  expect(redactUrls(text)).toBe(text)
+})
+
+it.each(['/services/T00', '/hooks/a', '/bot1', '/api/webhooks/1'])('gets through a path with 1 MB of %s', (part) => {
+  const text = part.repeat(1e6 / part.length)
+  expect(redactUrls(text) === text).toBe(true)
+})
+
 const UNPARSED = 'Failed to parse URL from '
 
 it.each([
