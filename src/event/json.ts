@@ -39,9 +39,9 @@ export type Conversion = {
  * null, and `toJSON` is called.
  *
  * Throws `INVALID_EVENT` for values that `JSON.stringify` would silently drop or change: functions, symbols, NaN,
- * Infinity, Map, Set, binary data, errors, promises and invalid dates. Also throws for BigInt, cycles and more than 500
- * levels of nesting. The error contains the value's path, but never the value. Each class instance is recorded in
- * `converted`.
+ * Infinity, Map, Set, binary data, errors, promises, invalid dates and instances with only private fields. Also throws
+ * for BigInt, cycles and more than 500 levels of nesting. The error contains the value's path, but never the value.
+ * Each class instance is recorded in `converted`.
  */
 export function jsonText(value: unknown, path: string, converted: Conversion[] = []): string {
   const text = write(value, { path, key: '', ancestors: [], room: { left: MAX_DATA_LENGTH }, converted })
@@ -173,6 +173,9 @@ function checkReadable(value: object, path: string): void {
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (tag !== 'Object' && Object.keys(value).length === 0)
     throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
+
+  if (!isPlain(value) && Object.keys(value).length === 0 && hidesContent(value))
+    throw refused(path, 'an instance with only private fields', 'a plain object, or give the class a toJSON method')
 }
 
 /**
@@ -180,6 +183,8 @@ function checkReadable(value: object, path: string): void {
  * generates for it.
  */
 const READS_PRIVATE = /\.#|\.get\(this\)|\(this, ?[\w$]+(, ?"f")?\)/
+/** Matches the declaration of a private field in the source code of a class. */
+const DECLARES_PRIVATE = /[{;}\n][ \t]*#[\w$]+\s*[=;}]/
 
 /**
  * Whether serializing a class instance would lose private state. That is the case if a getter reads a private field, or
@@ -192,7 +197,7 @@ function hidesContent(instance: object): boolean {
   const isEmpty = Object.keys(instance).length === 0
   for (let owner = instance; Object.getPrototypeOf(owner) !== null; owner = Object.getPrototypeOf(owner))
     for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-      if ((owner === instance && enumerable) || name === 'constructor') continue
+      if ((owner === instance && enumerable) || (name === 'constructor' && !isEmpty)) continue
       if (suggestsHiddenContent(get, value, isEmpty)) return true
     }
   return false
@@ -201,7 +206,7 @@ function hidesContent(instance: object): boolean {
 function suggestsHiddenContent(getter: unknown, value: unknown, isInstanceEmpty: boolean): boolean {
   if (!isInstanceEmpty) return READS_PRIVATE.test(String(getter))
   if (getter !== undefined) return true
-  return typeof value === 'function' && READS_PRIVATE.test(String(value))
+  return typeof value === 'function' && [READS_PRIVATE, DECLARES_PRIVATE].some((pattern) => pattern.test(String(value)))
 }
 
 function refused(path: string, got: string, allowed: string): OutboxError {

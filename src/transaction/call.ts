@@ -136,7 +136,10 @@ export type Draft = {
   readonly path: string
   /** The event's id. It is generated once, so that every retry writes the same event. */
   readonly id: string
+  /** The data as it was given. Duplicates are recognized by it, so a generated default does not make a retry a conflict. */
   readonly dataText: string
+  /** The data to store, if the event has a schema: with its defaults, and without the properties that it strips. */
+  readonly storedText?: string
   /** The delivery time in epoch milliseconds. Only set if it is in the future. */
   readonly deliverAt?: number | undefined
   /**
@@ -175,8 +178,8 @@ export async function draftEvents(events: readonly NewEvent[], context: DraftCon
   const byKey = new Map<string, number>()
 
   const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, context))
-  for (const { draft, check } of taken) {
-    if (check !== undefined) await check()
+  for (const { draft: given, check } of taken) {
+    const draft = check === undefined ? given : { ...given, storedText: await check() }
 
     const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
     const originalIndex = key === undefined ? undefined : byKey.get(key)

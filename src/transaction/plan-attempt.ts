@@ -180,7 +180,7 @@ export function buildRow(
   position: GroupPosition | undefined,
 ): OutboxRow {
   const { created, region } = call
-  const { event, path, id, dataText, hash, deliverAt } = draft
+  const { event, path, id, storedText: dataText = draft.dataText, hash, deliverAt } = draft
   const { source, type, key, group, timer, headers, time = new Date(created).toISOString() } = event
   const parts = { id, source, type, key, group, sequence: position?.sequence, timer, time, headers, dataText }
   const text = encodeBody(parts)

@@ -1,17 +1,16 @@
 import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, vi } from 'vitest'
-import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { DAY } from '../../support/durations.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: 'secret' }
 
-function setup(logger?: Logger) {
+function setup() {
   const shop = openWiredShop()
   const warn = vi.fn()
   const { dynamo: client, outboxTable: tableName, clock } = shop.direct
-  const outbox = createOutbox({ client, tableName, clock, logger: logger ?? { info: warn, warn, error: warn } })
+  const outbox = createOutbox({ client, tableName, clock, logger: { info: warn, warn, error: warn } })
   return { shop, outbox, warn }
 }
 
@@ -20,21 +19,13 @@ it.each([
   [[EVENT]],
   [{ cancels: [{ source: 'shop', key: 'secret' }] }],
   [{ onExisting: 'commit' }],
-])('`transact` warns that it ignores a second argument, and still writes the first: %j', async (second) => {
-  const { shop, outbox, warn } = setup()
-  const result = await Reflect.apply(outbox.transact, outbox, [{ events: [EVENT] }, second])
-  expect(result.events).toHaveLength(1)
-  expect(shop.outboxRows.items()).toHaveLength(1)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('transact takes one argument'), {}]])
-})
-
-it.each([
-  ['throws', { warn: () => JSON.parse('not JSON') }],
-  ['lacks `warn`', { info: () => {} }],
-])('`transact` with a second argument still writes if its logger %s', async (_, logger) => {
-  const { shop, outbox } = setup(logger as never)
-  await Reflect.apply(outbox.transact, outbox, [{ events: [EVENT] }, {}])
-  expect(shop.outboxRows.items()).toHaveLength(1)
+])('`transact` rejects a second argument before it writes: %j', async (second) => {
+  const { shop, outbox } = setup()
+  await expect(Reflect.apply(outbox.transact, outbox, [{ events: [EVENT] }, second])).rejects.toMatchObject({
+    code: 'INVALID_SETTING',
+    message: expect.stringContaining('takes one argument'),
+  })
+  expect(shop.outboxRows.items()).toEqual([])
 })
 
 it('`transact` is silent as the callback of `map`', async () => {

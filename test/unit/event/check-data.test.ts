@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto'
+import { gunzipSync } from 'node:zlib'
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { describe, expect, it, vi } from 'vitest'
@@ -16,8 +18,10 @@ async function write(events: readonly NewEvent[], way: (typeof WAYS)[number] = '
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1', logger })
   const stored: unknown[] = []
-  const send = async ({ TransactItems }: { TransactItems: unknown[] }) =>
-    stored.push(JSON.parse(Object(TransactItems[0]).Put.Item.body).data)
+  const send = async ({ TransactItems }: { TransactItems: unknown[] }) => {
+    const { body } = Object(TransactItems[0]).Put.Item
+    stored.push(JSON.parse(typeof body === 'string' ? body : gunzipSync(body).toString()).data)
+  }
   for (const event of [...events, ...events])
     await (way === 'collect'
       ? outbox.collect((tx) => tx.enqueue(event), { send })
@@ -36,11 +40,12 @@ class Weight {
   }
 }
 
+class Parcel extends Weight {
+  id = 1
+}
+
 describe('a class instance in the payload', () => {
   const hidden = new WeakMap<object, number>()
-  class Parcel extends Weight {
-    id = 1
-  }
   class Compiled {
     id = 1
     get grams() {
@@ -54,11 +59,30 @@ describe('a class instance in the payload', () => {
     }
   }
 
+  class Token {
+    // biome-ignore lint/correctness/noUnusedPrivateClassMembers: nothing but the declaration shows this field
+    readonly #text = 'SECRET'
+  }
+
   it.each([
-    ['a private field behind a getter', new Weight()],
+    ['behind a getter', new Weight()],
+    ['behind a method', new Money()],
+    ['that it inherits', new (class extends Weight {})()],
+    ['that nothing reads', new Token()],
+  ])('is rejected if it has only private fields %s', async (_, value) => {
+    for (const way of WAYS) {
+      const refusal = { code: 'INVALID_EVENT', message: expect.stringMatching(/only private fields.*toJSON/) }
+      await expect(write([plain(value)], way)).rejects.toMatchObject({
+        ...refusal,
+        details: { path: 'events[0].data' },
+      })
+      await expect(write([plain({ lines: [value] })], way)).rejects.toMatchObject(refusal)
+    }
+  })
+
+  it.each([
     ['an inherited private field', new Parcel()],
     ['a private field that was compiled to a WeakMap', new Compiled()],
-    ['a private field behind a method', new Money()],
   ])('causes one warning if JSON serialization loses %s', async (_, value) => {
     for (const way of WAYS)
       expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
@@ -95,47 +119,41 @@ describe('a class instance in the payload', () => {
   })
 })
 
-describe('the warning about undeclared payload properties', () => {
+describe('a property that the schema strips', () => {
   const data = {
     id: 'u-1',
     passwordHash: 'SECRET',
     cards: [{ last: 1 }, { last: 2, cvc: 'SECRET' }, { last: 3, cvc: '' }],
   }
+  const declared = { id: 'u-1', cards: [{ last: 1 }, { last: 2 }, { last: 3 }] }
   const user = z.object({ id: z.string(), cards: z.array(z.object({ last: z.number() })) })
 
   it.each<[string, StandardSchema]>([
     ['Zod', user],
-    ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
+    ['a transform that renames', user.transform(({ id, cards }) => ({ userId: id, list: cards }))],
+    ['a transform to a string', user.transform((all) => JSON.stringify(all))],
+    ['a transform that adds a token', user.transform((all) => ({ ...all, token: 'SECRET' }))],
+    ['a transform that unsets it', user.transform((all) => ({ ...all, passwordHash: undefined }))],
+    ['a `preprocess` that reads everything', z.preprocess((all) => structuredClone(all), user)],
+    ['an async refinement', user.refine(async () => true)],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('is logged once, without the property values, for a schema that uses %s', async (_, schema) => {
-    for (const way of WAYS)
-      expect(await write([typed(schema, data)], way)).toEqual({
-        stored: data,
-        warnings: [
-          [expect.stringContaining('loose schema'), { type: 't', paths: ['data.passwordHash', 'data[…][1].cvc'] }],
-        ],
-      })
+  ])('is not stored, for a schema that uses %s', async (_, schema) => {
+    for (const way of WAYS) expect(await write([typed(schema, data)], way)).toEqual({ stored: declared, warnings: [] })
   })
 
-  it('is logged once per event type', async () => {
-    const schema = z.record(z.string(), z.object({ id: z.number() }))
-    const events = [
-      typed(schema, {}),
-      ...['t', 'u'].map((one) => typed(schema, { 'ann@example.org': { id: 1, pin: 1 }, bob: { id: 2, pin: 1 } }, one)),
-    ]
-    expect((await write(events)).warnings.map(([, fields]) => fields)).toEqual(
-      ['t', 'u'].map((type) => ({ type, paths: ['data[…].pin'] })),
-    )
+  it('is not stored in one item of an array, although another item needs it', async () => {
+    const card = z.object({ kind: z.literal('card'), pin: z.string() }).transform(({ pin }) => ({ code: pin }))
+    const schema = z.array(z.union([card, z.object({ kind: z.literal('cash') })]))
+    const needed = { kind: 'card', pin: '1' }
+    const { stored } = await write([typed(schema, [needed, { kind: 'cash', pin: 'SECRET' }])])
+    expect(stored).toEqual([needed, { kind: 'cash' }])
   })
 
-  it.each([
-    ['the schema declares no properties', z.object({}), { alice: 1 }],
-    ['they contain digits or punctuation', z.object({ id: z.number() }), { id: 1, cus_4711: 1, 'a."b': 1 }],
-  ])('redacts property names as possible customer data if %s', async (_, schema, given) => {
-    expect((await write([typed(schema, given)])).warnings).toEqual([
-      [expect.any(String), { type: 't', paths: ['data[…]'] }],
-    ])
+  it('is not stored if its name is `__proto__`', async () => {
+    const given = JSON.parse('{ "id": "a", "__proto__": { "pin": "SECRET" } }')
+    const { stored } = await write([typed(z.object({ id: z.string() }), given)])
+    expect(JSON.stringify(stored)).toBe('{"id":"a"}')
   })
 
   const whole = { id: z.string(), passwordHash: z.string(), cards: z.unknown() }
@@ -144,7 +162,6 @@ describe('the warning about undeclared payload properties', () => {
     ['a Valibot looseObject', v.looseObject({ id: v.string() })],
     ['an ArkType object', type({ id: 'string' })],
     ['a transform that renames properties', z.object(whole).transform(({ id, cards }) => ({ key: id, list: cards }))],
-    ['a transform to a string', z.object(whole).transform(({ id }) => id)],
     ['a transform to a Map', z.record(z.string(), z.any()).transform((all) => new Map(Object.entries(all)))],
     [
       'a Valibot transform',
@@ -154,15 +171,104 @@ describe('the warning about undeclared payload properties', () => {
       ),
     ],
     ['an ArkType morph', type({ id: 'string', passwordHash: 'string', cards: 'unknown' }).pipe((all) => ({ all }))],
-  ])('is not logged if the schema is %s', async (_, schema) => {
-    expect((await write([typed(schema, data)])).warnings).toEqual([])
+  ])('is stored if the schema declares or allows it, as %s does', async (_, schema) => {
+    expect(await write([typed(schema, data)])).toEqual({ stored: data, warnings: [] })
   })
 
-  it("needs one extra run of the schema's transform, for the first event only", async () => {
-    const rename = vi.fn(({ id }) => ({ key: id }))
-    await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
-    expect(rename).toHaveBeenCalledTimes(3)
+  describe.each<[string, (all: object) => unknown]>([
+    ['differs in each run', (all) => ({ ...all, trace: randomUUID() })],
+    ['has a function', (all) => ({ ...all, print: () => all })],
+    ['is an instance without toJSON', (all) => Object.assign(new Parcel(), all)],
+  ])("if the schema's output %s,", (_, transform) => {
+    const schema = user.transform(transform)
+
+    it('makes the write fail with its path', async () => {
+      const error = await write([typed(schema, data)]).catch((thrown) => thrown)
+      expect(error).toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data' } })
+      expect(error.message).toContain('does not name: data.passwordHash, data[…][…].cvc. ')
+    })
+
+    it('data without it is stored as it was given', async () => {
+      expect((await write([typed(schema, declared)])).stored).toEqual(declared)
+    })
   })
+
+  it('is not named in the error if its name may be customer data', async () => {
+    const schema = z.object({ id: z.number() }).transform(() => randomUUID())
+    await expect(write([typed(schema, { id: 1, cus_4711: 1, 'a."b': 1 })])).rejects.toThrow('does not name: data[…]. ')
+  })
+})
+
+describe("a schema's default", () => {
+  const id = z.string().default(() => randomUUID())
+  const generated = expect.stringMatching(/^[0-9a-f-]{36}$/)
+
+  it.each<[string, StandardSchema]>([
+    ['Zod', z.object({ id })],
+    ['Valibot', v.object({ id: v.optional(v.string(), () => randomUUID()) })],
+    ['ArkType', type({ id: ['string', '=', () => randomUUID()] })],
+    ['a strict schema whose transform adds a property', z.strictObject({ id }).transform((all) => ({ ...all, n: 1 }))],
+    [
+      'a schema that also converts another default',
+      z.object({
+        id,
+        tags: z
+          .string()
+          .prefault('a,b')
+          .transform((text) => text.split(',')),
+      }),
+    ],
+  ])('is stored, with %s', async (_, schema) => {
+    for (const way of WAYS) expect((await write([typed(schema, {})], way)).stored).toEqual({ id: generated })
+  })
+
+  it('is stored as text if it is the current time', async () => {
+    const schema = z.object({ at: z.coerce.date().default(() => new Date()) })
+    expect((await write([typed(schema, {})])).stored).toEqual({ at: expect.stringMatching(/^\d{4}-.*Z$/) })
+  })
+
+  it('does not replace a given value, even one that equals it or that the schema converts', async () => {
+    const schema = z.object({ n: z.number().default(1), at: z.coerce.date() }).transform(({ n, at }) => ({ m: n, at }))
+    const given = { n: 1, at: '2027-01-15' }
+    expect((await write([typed(schema, given)])).stored).toEqual(given)
+  })
+})
+
+describe('the number of runs of a schema for one write', () => {
+  async function runsFor(schema: z.ZodType, data: unknown): Promise<number> {
+    const validate = vi.fn(schema['~standard'].validate)
+    await write([typed({ '~standard': { version: 1, vendor: 'test', validate } }, data)])
+    return validate.mock.calls.length / 2
+  }
+  const line = z.object({ sku: z.string() })
+
+  it('is one if the schema neither strips nor adds a property', async () => {
+    expect(await runsFor(z.object({ at: z.coerce.date(), line }), { at: '2027-01-15', line: { sku: 'a' } })).toBe(1)
+  })
+
+  it('is three if it strips properties, however many', async () => {
+    const lines = Array.from({ length: 500 }, (_, n) => ({ sku: 'a', [`extra${n}`]: n }))
+    expect(await runsFor(z.array(line), lines)).toBe(3)
+  })
+
+  it('is limited if it renames thousands of properties', async () => {
+    const data = Object.fromEntries(Array.from({ length: 3000 }, (_, n) => [n, { sku: 'a'.repeat(100) }]))
+    const schema = z.record(
+      z.string(),
+      line.transform(({ sku }) => ({ id: sku })),
+    )
+    expect(await runsFor(schema, data)).toBeLessThan(40)
+  })
+})
+
+it('a schema that throws makes the write fail with an error that names the event, and does not quote the data', async () => {
+  const schema = z.object({ json: z.string().transform((text): unknown => JSON.parse(text)) })
+  expect((await write([typed(schema, { json: '1' })])).stored).toEqual({ json: '1' })
+
+  const error = await write([typed(schema, { json: 'SECRET' })]).catch((thrown) => thrown)
+  expect(error).toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data' } })
+  expect(error.cause).toBeInstanceOf(SyntaxError)
+  expect(error.message).not.toContain('SECRET')
 })
 
 describe('the error for a payload that fails its schema', () => {
@@ -187,7 +293,7 @@ describe('the error for a payload that fails its schema', () => {
     [
       'suggests toJSON if JSON serialization lost a private field',
       z.object({ a: z.object({ grams: z.number() }) }),
-      new Weight(),
+      new Parcel(),
       /data\.a, an instance.*toJSON/,
     ],
     [

@@ -7,67 +7,29 @@ type Members = Record<string, unknown>
 const isObject = (value: unknown): value is Members => typeof value === 'object' && value !== null
 
 /**
- * For each schema, caches the input properties that are missing from the schema's output although the schema uses them.
- * For example, a transform may rename `user_id` to `userId`. These properties need no warning about stripped data.
- * Finding them takes a second run of the schema, which this cache avoids for later events.
- */
-const used = new WeakMap<StandardSchema, Set<string>>()
-/**
- * The limit on cached property paths per schema. Data with dynamic keys, such as a record, could otherwise grow the
- * cache without bound.
- */
-const MAX_USED = 1000
-
-/**
- * Returns the paths of the properties that a schema strips, in a form that is safe to log: `data[…].passwordHash`.
- * `output` is the schema's result for `dataText`. Never rejects.
+ * Runs a schema on a copy of the data that records which properties are read, and returns the paths of the others, in a
+ * form that is safe to log: `data[…].passwordHash`. Never rejects.
  *
- * Comparing input and output is not enough, because a transform may have renamed a property, and Standard Schema does
- * not expose which properties a schema declares. So the schema is run again, on a copy of the data that records which
- * properties are read.
+ * This is too inexact to remove a property, for example in a union or after a `preprocess`. It can only refuse a write.
  */
-export async function findIgnored(
-  schema: StandardSchema,
-  dataText: string,
-  output: unknown,
-): Promise<readonly string[]> {
+export async function findUnread(schema: StandardSchema, dataText: string): Promise<readonly string[]> {
   try {
-    const known = used.get(schema) ?? new Set()
-    const data: unknown = JSON.parse(dataText)
-    const missing = [...missingMembers(data, output, 'data')].map(withoutIndexes)
-    if (known.size > MAX_USED || missing.every((path) => known.has(path))) return []
-
     const reads = new Map<object, Set<string>>()
-    const watched = watch(data, reads)
+    const watched = watch(JSON.parse(dataText), reads)
     const result = await schema['~standard'].validate(watched)
     if (result.issues !== undefined) return []
+
     // Read the whole output, so that values that the schema passes through without reading, as with `z.unknown()`,
     // count as used.
     readAll(result.value, new Set())
-
-    const ignored = [...unreadMembers(watched, result.value, 'data', reads)]
-    if (ignored.length === 0) for (const path of missing) known.add(path)
-    used.set(schema, known)
-    const firstOfEach = new Map(ignored.reverse().map((path) => [withoutIndexes(path), path]))
-    return [...firstOfEach.values()].reverse()
+    return [...unreadMembers(watched, result.value, 'data', reads)]
   } catch {
     return []
   }
 }
 
-const withoutIndexes = (path: string): string => path.replace(/\[\d+\]/g, '[]')
-
 const pathIn = (data: object, path: string, name: string): string =>
   Array.isArray(data) ? `${path}[${name}]` : memberPath(path, name)
-
-function* missingMembers(data: unknown, output: unknown, path: string): Generator<string> {
-  if (!isObject(data)) return
-  for (const [name, member] of Object.entries(data)) {
-    const isKept = isObject(output) && Object.hasOwn(output, name)
-    if (!isKept) yield pathIn(data, path, name)
-    if (isObject(member)) yield* missingMembers(member, isKept ? output[name] : undefined, pathIn(data, path, name))
-  }
-}
 
 /**
  * Deep-copies data, with getters that record each property access in `reads`. It avoids a Proxy, because a schema
