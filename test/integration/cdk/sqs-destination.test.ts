@@ -1,23 +1,17 @@
 import { Stack } from 'aws-cdk-lib'
-import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createApp, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { environmentOf } from './kit.ts'
 
 it("only a destination with body: 'data' has that setting in the routes", () => {
-  class Released extends SqsDestination {
-    constructor(queue: IQueue, props: { name: string; body: string }) {
-      super(queue, props, { name: true, body: true })
-    }
-  }
   const template = synthesise((stack) => {
     const outbox = new TransactionalOutbox(stack, 'Outbox')
     const own = new OutboxConsumer(stack, 'Own', { handler: someFunction(stack) })
     const to = [
       new SqsDestination(new Queue(stack, 'Old'), { body: 'data' }),
       new SqsDestination(own.queue, { body: 'event' }),
-      new Released(new Queue(stack, 'Other'), { name: 'Other', body: 'its own prop' }),
     ]
     outbox.addRoute({ to })
   })
@@ -25,7 +19,6 @@ it("only a destination with body: 'data' has that setting in the routes", () => 
     expect(JSON.parse(environmentOf(template, sender)['OUTBOX_ROUTES'] ?? '')[0].to).toEqual([
       { kind: 'sqs', name: 'Old', queueUrl: 'Old', body: 'data' },
       { kind: 'sqs', name: 'Queue', queueUrl: 'OwnQueue' },
-      { kind: 'sqs', name: 'Other', queueUrl: 'Other' },
     ])
 })
 

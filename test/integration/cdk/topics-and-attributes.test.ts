@@ -42,19 +42,17 @@ it('a topic alone gives the relay and the sweeper the bundle with its publisher'
     })
 })
 
-it("a mapping is JSON text in the route, unless it is empty or a subclass's own prop", () => {
+it('a mapping is JSON text in the route, unless it is empty', () => {
   const template = synthesise((stack) => {
     const to = [
       new SqsDestination(new Queue(stack, 'A'), { attributes: { event: 'type' } }),
       new SqsDestination(new Queue(stack, 'B'), { attributes: {} }),
-      new SqsDestination(new Queue(stack, 'C'), { attributes: ['own'] } as object, { attributes: true }),
     ]
     new TransactionalOutbox(stack, 'Outbox', { routes: [{ to }] })
   })
   expect(destinationsIn(template)).toEqual([
     { kind: 'sqs', name: 'A', queueUrl: 'A', attributes: '{"event":"type"}' },
     { kind: 'sqs', name: 'B', queueUrl: 'B' },
-    { kind: 'sqs', name: 'C', queueUrl: 'C' },
   ])
 })
 

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { z } from 'zod'
 import { OUT_OF_TIME } from '../../../src/base/stored-texts.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
-import { failureKind, kindWithLetterIds, maskValues } from '../../../src/ops/failure-kind.ts'
+import { failureKind } from '../../../src/ops/failure-kind.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { freePort } from '../../support/free-port.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
@@ -159,14 +159,14 @@ describe('--failure', () => {
   })
 
   it.each([
-    ['as a release has stored or grouped them', (form: string) => form],
-    ['as a release has printed them', words],
+    ['as they are stored or grouped', (form: string) => form],
+    ['as they are printed', words],
   ])('takes reasons and kinds %s', async (_, print) => {
     const { cli, selected } = await openShop(FAILURES)
     const { items } = JSON.parse((await cli('dead-letters', '--each', '--json')).out)
     expect(items).toHaveLength(Object.keys(FAILURES).length)
     for (const { handler, reason } of items)
-      for (const form of [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)])
+      for (const form of [reason, failureKind(reason)])
         expect(await selected(print(form)), form).toContain(`${handler} k`)
   })
 

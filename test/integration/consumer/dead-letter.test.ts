@@ -206,15 +206,12 @@ describe('dead letters', () => {
 
   it.each([
     ['the ledger table has no GSI', 'the index'],
-    ['a custom ledger cannot store dead letters or pauses', 'letters and pauses'],
     ['IAM denies transactions on the ledger table', 'permission for transactions'],
   ])('a DLQ redrive works even if %s', async (_label, lacks) => {
     const fake = createFakeDynamo()
     const { index: _, ...plain } = LEDGER_TABLE
     fake.createTable(createTableInput('old', plain))
     const { kit, pay } = setup({ client: fake.client, tableName: 'old' })
-    const { letters: _letters, pauses: _pauses, ...own } = kit.newLedger()
-    if (lacks === 'letters and pauses') kit.deploy({ ledger: own })
     const denied = Object.assign(new Error('no'), { name: 'AccessDeniedException' })
     if (lacks.startsWith('permission'))
       kit.wire.around = (action, send) => (action === 'TransactWriteItems' ? Promise.reject(denied) : send())

@@ -1,6 +1,6 @@
 import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { createLedger, type Ledger, on } from '../../../src/consumer/index.ts'
+import { createLedger, on } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, listRetries, pause, showEvent, verify } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, followedBy, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
@@ -298,28 +298,12 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
   expect(statements(shop)).not.toContain('INSERT+UPDATE')
 })
 
-it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Ledger]>([
-  ['in a copy of the built-in ledger', (ledger, own) => ({ ...ledger, ...own })],
-  ['through inheritance', (ledger, own) => Object.assign(Object.create(ledger), own)],
-  [
-    'through a Proxy',
-    (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) }),
-  ],
-  ['by patching the built-in ledger', (ledger, own) => Object.assign(ledger, own)],
-])('the consumer claims no event in advance if a custom ledger overrides methods %s', async ([, wrap]) => {
+it('the consumer also claims early with a copy of the ledger', async () => {
   const shop = await openOrderedGroup(2)
   const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
-  const { claim, complete } = ledger
-  const calls: string[] = []
-  shop.deploy({
-    handlers: [on('order.placed', 'pay', () => void calls.push('run'))],
-    ledger: wrap(ledger, {
-      claim: (request) => claim(request).finally(() => calls.push('claim')),
-      complete: (own) => complete(own).finally(() => calls.push('complete')),
-    }),
-  })
+  shop.deploy({ handlers: [on('order.placed', 'pay', () => {})], ledger: { ...ledger } })
   await shop.deliver()
-  expect(calls).toEqual(['claim', 'run', 'complete', 'claim', 'run', 'complete'])
+  expect(statements(shop)).toContain('INSERT+UPDATE')
 })
 
 it('each event commits once and in order if the process is killed at any AWS request', () =>

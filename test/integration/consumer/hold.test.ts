@@ -313,11 +313,9 @@ describe('when a dead letter blocks its group', () => {
 })
 
 describe("the option `onDeadLetter: 'hold'`", () => {
-  it('is rejected if misspelled, or if the ledger or the handler configuration cannot support it', () => {
+  it('is rejected if misspelled, or if the handler configuration cannot support it', () => {
     const { kit, handle, handler } = setup()
-    const { letters: _, ...ledger } = kit.newLedger()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
-    expect(() => kit.deploy({ ledger })).toThrow('createLedger')
     expect(() => kit.deploy({ handlers: [handler, on('other', 'pay', handle)] })).toThrow('handlers[1] needs')
   })
 

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
-import { completeLedger } from '../../../src/handler/define/complete-ledger.ts'
 import { outcomeOfFailedWrite } from '../../../src/handler/result/ledger-writes.ts'
 import { memoryOf } from '../../../src/handler/task/memory.ts'
 import type { Task } from '../../../src/handler/task/task.ts'
@@ -42,7 +41,7 @@ it.each<[string, Unwritten, seconds: number]>([
 ])("when a handler's result cannot be saved because %s", (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
   const clock = testClock(NOW)
-  const ledger = completeLedger({ tableName: 'ledger' } as Ledger)
+  const ledger = { tableName: 'ledger' } as Ledger
   const dependencies = { telemetry: silentTelemetry, logger: silent, clock, ledger, memory: memoryOf(ledger, clock) }
   const task = { job: { name: 'c/h' }, arrival: { id: 'e', receiveCount: 1 } } as Task
   const because = outcome.status === 'unavailable' ? 'ledger' : 'row'

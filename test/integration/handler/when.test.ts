@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { describeEvent } from '../../../src/cli/render-event.ts'
 import { render } from '../../../src/cli/report.ts'
 import { describeState } from '../../../src/console/views/describe-state.ts'
-import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
+import { on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent, type Event } from '../../../src/index.ts'
 import * as ops from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
@@ -202,11 +202,5 @@ describe("a handler's `when` filter", () => {
     on('t', 'a', () => {}, { when: () => {} })
     // @ts-expect-error: no function
     expect(() => on('t', 'a', () => {}, { when: false })).toThrow('when must be a function')
-  })
-
-  it('makes `createConsumer` throw if a custom ledger has no `decline` method', () => {
-    const { decline: _, ...ledger } = createLedger({ tableName: 'ledger' })
-    const handlers = [on('t', 'a', () => {}, { when: () => true })]
-    expect(() => createConsumer({ name: 'c', ledger, handlers })).toThrow('if a handler has `when`')
   })
 })

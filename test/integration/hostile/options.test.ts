@@ -59,7 +59,6 @@ const FUNCTION = expect.any(Function)
 const EMPTY = [{}, Object.create(null)]
 const NO_OPTIONS = [undefined, ...EMPTY]
 const VALID: Record<string, unknown[]> = {
-  createCommitter: [...EMPTY, { client }],
   transact: EMPTY,
   collect: [FUNCTION],
 }
@@ -70,7 +69,6 @@ const event = { source: 's', key: 'k', type: 't', data: 1 }
 it.each(
   Object.entries({
     createOutbox: main.createOutbox,
-    createCommitter: main.createCommitter,
     defineEvent: main.defineEvent,
     createRelay: relay.createRelay,
     createSweeper: relay.createSweeper,

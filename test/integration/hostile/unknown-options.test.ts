@@ -1,9 +1,9 @@
 import { Stack } from 'aws-cdk-lib'
-import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { afterAll, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createLedger, processOnce } from '../../../src/consumer/index.ts'
+import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { createPublisher } from '../../../src/relay/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import build from '../../../tsdown.config.ts'
@@ -22,7 +22,6 @@ const queue = await aws.createQueue('options', { deadLetter: true })
 const table = { client: aws.dynamo, tableName: aws.outboxTable }
 const outbox = createOutbox({ ...table, delivery: 'worker' })
 const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
-const pull = outbox.pull({ source: 'shop', workerId: 'w' })
 const system = { dynamo: aws.dynamo, sqs: aws.sqs, outboxTable: aws.outboxTable, consumers: [] }
 const stack = new Stack(createApp(), 'Stack')
 const construct = new TransactionalOutbox(stack, 'Outbox')
@@ -38,7 +37,6 @@ const WITHOUT_OPTIONS = [
   'createFunctions',
   'createManualClock',
   'decodeBody',
-  'failureKind',
   'isOutboxError',
   'permanentError',
   'validateData',
@@ -52,14 +50,13 @@ const ARGUMENTS: Record<string, unknown[][]> = {
   on: [
     ['t', 'a', run, odd],
     ['t', 'a', run, { backoff: odd }],
+    ['t', 'a', run, { rateLimit: { runs: 1, perSeconds: 1, ...odd } }],
   ],
   processOnce: [[ledger, odd, run]],
-  runPullWorker: [[{ pull, ...odd }]],
   createRelay: [[odd], [{ ...table, routes: [odd] }]],
   createPublisher: [[{ name: 'hook', send: run, ...odd }]],
   connectLocalAws: [[{ ...aws.address, ...odd }]],
   processFunction: [[{ module: import.meta.filename, ...odd }]],
-  scaledClock: [[{ speed: 2, origin: 0, ...odd }]],
   waitFor: [[() => true, odd]],
   readStatus: [[odd], [{ ...system, consumers: [odd] }]],
   listRows: [[system, odd]],
@@ -75,6 +72,12 @@ const ARGUMENTS: Record<string, unknown[][]> = {
   discard: [[system, { select, by: 'a', reason: 'b', ...odd }]],
   discardRelated: [[system, id, { reason: 'b', ...odd }]],
   replay: [[system, odd]],
+  verify: [
+    [system, odd],
+    [system, { repair: odd }],
+    [system, { accept: odd }],
+  ],
+  showMap: [[system, odd]],
   pause: [[system, odd]],
   resume: [[system, odd]],
   showEvent: [
@@ -89,15 +92,20 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     [system, id, odd],
     [system, { ...id, ...odd }, { by: 'a' }],
   ],
-  redriveMessage: [
-    [odd, id],
-    [{}, odd],
-  ],
   TransactionalOutbox: [
     [stack, 'A', odd],
     [stack, 'B', { alarms: odd }],
+    [stack, 'Routed', { routes: [{ to: [], ...odd }] }],
   ],
-  OutboxConsumer: [[stack, 'C', { handler: someFunction(stack, 'First'), ...odd }]],
+  OutboxConsumer: [
+    [stack, 'C', { handler: someFunction(stack, 'First'), ...odd }],
+    [stack, 'Alarmed', { handler: someFunction(stack, 'Third'), alarms: odd }],
+    [
+      stack,
+      'Declared',
+      { handler: someFunction(stack, 'Fourth'), consumer: { name: 'c', handlers: [on('t', 'a', run)], ...odd } },
+    ],
+  ],
   OutboxDashboard: [
     [
       stack,
@@ -112,8 +120,14 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     ],
   ],
   EventBridgeV2Destination: [['arn:aws:events:eu-west-1:123456789012:event-busv2/bus/1', odd]],
-  SnsDestination: [[stack, odd]],
-  SqsDestination: [[stack, odd]],
+  SnsDestination: [
+    [stack, odd],
+    [new Topic(stack, 'Topic'), { attributes: { a: { field: 'id', ...odd } } }],
+  ],
+  SqsDestination: [
+    [stack, odd],
+    [stack, { attributes: { a: { field: 'id', ...odd } } }],
+  ],
   EventBridgeDestination: [[stack, odd]],
 }
 
@@ -133,13 +147,11 @@ const METHODS: [name: string, call: (...args: never[]) => unknown, ...args: unkn
   ['outbox.transact', outbox.transact, odd],
   ['outbox.collect', outbox.collect, run, odd],
   ['outbox.commit', outbox.commit, odd],
-  ['outbox.pull', outbox.pull, odd],
-  ['puller.claim', pull.claim, odd],
   ['ctx.commit', commit, odd],
   ['claimer.claim', createClaimer({ ...table, ledger, source: 'shop', consumer: 'c', handler: 'h' }).claim, odd],
   ['aws.createQueue', aws.createQueue, 'a', odd],
   ['aws.idle', aws.idle, odd],
-  ['aws.skipToNextEvent', aws.skipToNextEvent, { misspelledToo: 1 }],
+  ['aws.skipToNextEvent', aws.skipToNextEvent, odd],
   ['aws.connectStream', aws.connectStream, odd],
   ['aws.connectQueue', aws.connectQueue, odd],
   ['aws.schedule', aws.schedule, odd],
@@ -149,6 +161,17 @@ const METHODS: [name: string, call: (...args: never[]) => unknown, ...args: unkn
   ['aws.startRelay with a queue', aws.startRelay, { queue, ...odd }],
   ['aws.startSweeper with a queue', aws.startSweeper, { queue, ...odd }],
   ['aws.startConsumer with handlers', aws.startConsumer, { queue, name: 'c', handlers: [], ...odd }],
+  ['aws.startRelay in `mapping`', aws.startRelay, { handler: run, mapping: odd }],
+  ['aws.startConsumer in `mapping`', aws.startConsumer, { queue, consumer: run, mapping: odd }],
+  ['aws.deliverTo', aws.deliverTo, { name: 'c', handlers: [on('t', 'a', run)], ...odd }],
+  ['aws.runHandler', aws.runHandler, on('t', 'a', run), { data: 1 }, odd],
+  ['aws.advanceTime', aws.advanceTime, 1, odd],
+  [
+    'addConsumer in `alarms`',
+    construct.addConsumer.bind(construct),
+    'G',
+    { handler: someFunction(stack, 'Fifth'), alarms: odd },
+  ],
   ['addRoute', construct.addRoute.bind(construct), { to: [], ...odd }],
   ['addConsumer', construct.addConsumer.bind(construct), 'E', { handler: someFunction(stack, 'Second'), ...odd }],
   ['fromOutboxAttributes', TransactionalOutbox.fromOutboxAttributes, stack, 'F', { table: construct.table, ...odd }],
@@ -165,87 +188,26 @@ const REFUSAL = {
   message: expect.stringMatching(/"misspelled" is not an option|has no options/),
 }
 
-/**
- * Calls that only warn about unknown options, because an earlier release accepted them. A numeric suffix is an index
- * into the function's entry in `ARGUMENTS`.
- */
-const WARNS = [
-  'createPublisher',
-  'listDeadLetters',
-  'connectLocalAws',
-  'processFunction',
-  'scaledClock',
-  'sqsRecord',
-  'streamRecord',
-  'waitFor',
-  'aws.idle',
-  'aws.skipToNextEvent',
-  'aws.startRelay',
-  'aws.startSweeper',
-  'aws.startConsumer',
-  'addRoute',
-  'OutboxDashboard',
-  'TransactionalOutbox',
-  'TransactionalOutbox 1',
-  'OutboxConsumer',
-  'addConsumer',
-  'fromOutboxAttributes',
-]
-
-/** For test titles: where a function's second entry in `ARGUMENTS` puts the unknown option. */
-const SECOND_PLACE: Record<string, string> = {
-  on: 'inside `backoff`',
-  createRelay: 'inside a route',
-  readStatus: 'inside `consumers`',
-  listDeadLetters: 'inside `select`',
-  redrive: 'inside `select`',
-  showEvent: 'in the event reference',
-  showGroup: 'in the group reference',
-  forget: 'in the event reference',
-  redriveMessage: 'in the second argument',
-  TransactionalOutbox: 'inside `alarms`',
-}
-
 const CALLS = [
   ...exported.flatMap(([name, value]) =>
     (ARGUMENTS[name] ?? [[odd]]).map((args, n) => ({
-      name: n === 0 ? name : `${name} ${n}`,
-      title: n === 0 ? `\`${name}\`` : `\`${name}\` ${SECOND_PLACE[name]}`,
+      title: `\`${name}\` (place ${n + 1})`,
       call: async () => (/^[A-Z]/.test(name) ? Reflect.construct(value, args) : value(...args)),
     })),
   ),
   ...METHODS.map(([name, method, ...args]) => ({
-    name,
     title: name.replace(/^\S+/, '`$&`'),
     call: async () => method(...(args as never[])),
   })),
 ]
 
-describe('an unknown option', () => {
-  it.each(CALLS.filter(({ name }) => !WARNS.includes(name)))('is rejected by $title', async ({ call }) => {
-    await expect(call()).rejects.toMatchObject(REFUSAL)
-  })
-
-  it.each(CALLS.filter(({ name }) => WARNS.includes(name)))(
-    'is ignored with one warning by $title',
-    async ({ call }) => {
-      const warn = vi.spyOn(console, 'warn').mockReturnValue()
-      onTestFinished(() => warn.mockRestore())
-      await call()
-      const warnings = warn.mock.calls.filter(([line]) => line.includes('misspelled'))
-      expect(warnings).toEqual([[expect.stringContaining('is not an option, and is ignored; allowed are')]])
-    },
-  )
+it.each(CALLS)('an unknown option is rejected by $title', async ({ call }) => {
+  await expect(call()).rejects.toMatchObject(REFUSAL)
 })
 
-it('`createPublisher` warns once about unknown options without logging their values', async () => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
-  onTestFinished(() => warn.mockRestore())
-  const config = { name: 'hook', password: 'secret', clock: 'UTC' }
-  const create = () => createPublisher({ ...config, send: async () => ({ status: 'accepted' }) })
-  create()
-  expect(await create().publish([{ body: '{}' } as never])).toEqual([{ status: 'accepted' }])
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/createPublisher: .*password.*clock.* are not options/)]])
-  expect(warn.mock.calls.join()).not.toContain('secret')
-  expect(() => createPublisher({ ...config } as never)).toThrow('send must be a function')
+it('the error lists the allowed props, and never a value', () => {
+  const props = { handler: someFunction(stack, 'Typo'), sorce: 'secret' }
+  const add = () => construct.addConsumer('Typo', props)
+  expect(add).toThrow(/"sorce" is not an option; allowed are .*\bsource\b/)
+  expect(add).not.toThrow('secret')
 })

@@ -20,9 +20,8 @@ async function arrange(f: Form) {
   const readOldestMessage = async (url: string) => Number(hear(url))
   const consumers = shop.direct.consumers.map((consumer) => f({ ...consumer, handlers: ['c/pay'] }))
   const system = f({ ...shop.direct, consumers, readOldestMessage })
-  const queue = f({ client: shop.direct.sqs, queueUrl: shop.queue.url, deadLetterQueueUrl: shop.deadLetters.url })
   const watch = { signal: new AbortController().signal, onProgress: hear }
-  return { f, shop, system, queue, a, b, heard, hear, watch, scan: { ...watch, onEstimate: hear } }
+  return { f, shop, system, a, b, heard, hear, watch, scan: { ...watch, onEstimate: hear } }
 }
 
 const DRY = { ...WHY, dryRun: true }
@@ -52,8 +51,6 @@ const CALLS: Record<keyof typeof ops, readonly Call[]> = {
     ({ f, system, b }) => ops.discardRelated(system, f({ id: b }), f({ ...WHY, handler: 'c/other' })),
     ({ f, system }) => ops.discardRelated(system, f({ source: 'shop', key: 'b' }), f(WHY)),
   ],
-  // It takes no options.
-  failureKind: [],
   forget: [
     ({ f, system, scan }) => ops.forget(system, f(GROUP), f({ ...DRY, ...scan, related: true, listEvents: true })),
     ({ f, system, b, scan }) =>
@@ -74,12 +71,6 @@ const CALLS: Record<keyof typeof ops, readonly Call[]> = {
       ops.redrive(system, f({ ...DRY, ...watch, select: f({ all: true }), onOutcome: hear })),
     ({ f, system, b }) => ops.redrive(system, f({ ...WHY, select: f({ cause: b }), perSecond: 1 })),
   ],
-  redriveMessage: [({ f, queue, b }) => ops.redriveMessage(queue, f({ id: b, handler: 'c/pay' }))],
-  redriveMessages: [({ queue }) => ops.redriveMessages(queue, () => true)],
-  redriveRow: [
-    ({ f, system, a }) =>
-      ops.redriveRow(f({ client: system.dynamo, tableName: system.outboxTable, clock: system.clock }), a),
-  ],
   replay: [
     ({ f, system, hear, scan }) =>
       ops.replay(system, f({ ...DRY, ...scan, source: 'shop', handlers: HANDLERS, onSent: hear })),
@@ -87,7 +78,6 @@ const CALLS: Record<keyof typeof ops, readonly Call[]> = {
     ({ f, system, hear }) =>
       ops.replay(system, f({ ...WHY, events: [f(PASTED)], handlers: HANDLERS, onCounted: hear })),
   ],
-  resolveIds: [({ f, system, scan }) => ops.resolveIds(system, ['order-17'], f({ ...scan, scanLedgers: true }))],
   resume: [true, false].map((dryRun) => async ({ f, system }) => {
     await ops.pause(system, { ...WHY, name: 'c/pay' })
     return ops.resume(system, f({ name: 'c/pay', dryRun }))

@@ -7,7 +7,7 @@ import { through } from '../../support/faults/through.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 
 const ref = { source: 'shop', key: 'timeout/1' }
-const OPTIONS = ['no option', 'token', 'send'] as const
+const OPTIONS = ['no option', 'send'] as const
 type Option = (typeof OPTIONS)[number]
 
 describeOnBoth('a cancellation whose first request arrives late or twice', 'outboxTable', (open) => {
@@ -22,7 +22,6 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
       UpdateExpression: 'ADD n :one',
       ExpressionAttributeValues: { ':one': { N: '1' } },
     }
-    const token = clock.id()
     const sends: (() => Promise<unknown>)[] = []
     const call = { writes: [{ Update }], cancels: [ref] }
     /** Request 1 times out, request 2 finds no event, a read confirms that, and request 3 is the rebuilt one. */
@@ -35,20 +34,12 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
         return send()
       })
       const send = (input: object) => delaying.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
-      const more = { 'no option': {}, token: { token }, send: { send } }[option]
+      const more = { 'no option': {}, send: { send } }[option]
       return createOutbox({ ...options, client: delaying }).transact({ ...call, ...more })
     }
     return {
       cancel,
       other,
-      cancelWithToken: (mayRead = true) => {
-        const limited = mayRead
-          ? client
-          : through(client, ({ name }, send) =>
-              name.startsWith('TransactWriteItems') ? send() : Promise.reject(awsError('AccessDeniedException')),
-            )
-        return createOutbox({ ...options, client: limited }).transact({ ...call, token })
-      },
       schedule: () =>
         other.transact({ events: [{ ...ref, type: 'due', data: 1, deliverAt: clock.now() + 3_600_000 }] }),
       arrive: () => sends[0]?.(),
@@ -104,21 +95,6 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
     })
     await expect(canceling).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(await applied()).toBe('1')
-  })
-
-  it('is applied once if the caller repeats its token, and the event was canceled before', async () => {
-    const { cancelWithToken, other, schedule, applied } = await setup()
-    await schedule()
-    await other.transact({ cancels: [ref] })
-    expect(await cancelWithToken()).toMatchObject({ cancels: [{ status: 'canceled' }] })
-    await expect(cancelWithToken()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    expect(await applied()).toBe('1')
-  })
-
-  it('needs no permission to read because of a token', async () => {
-    const { cancelWithToken, schedule } = await setup()
-    await schedule()
-    expect(await cancelWithToken(false)).toMatchObject({ cancels: [{ status: 'canceled' }] })
   })
 
   it.for(['ThrottlingException', 'AccessDeniedException'])('has an unknown outcome after %s', async (name) => {

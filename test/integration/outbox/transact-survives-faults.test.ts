@@ -194,35 +194,11 @@ describe('a transaction that conflicts or is throttled', () => {
     ['an earlier request is still in progress', [refused('TransactionInProgressException'), CONFLICT], {}],
     ['the SDK has retried the request', [conflictAfterSdkRetry, CONFLICT], {}],
     ['DynamoDB throttles the whole request instead of canceling the transaction', [THROTTLED], {}],
-    ['the caller has passed a token', [CONFLICT], { token: 'mine' }],
     ['the caller has passed a custom `send` function', [CONFLICT], { send }],
   ])('is retried with the same ClientRequestToken if %s', async (_, faults, options) => {
     shop.faults.next(WRITE, ...faults)
     await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
-  })
-
-  it('is sent with the token that the caller has passed, even if a timer had to be read twice', async () => {
-    for (const fault of [canceled('TransactionConflict'), refused('TimeoutError')]) {
-      shop.faults.reset()
-      shop.faults.next(READ, fault)
-      const token = shop.clock.id()
-      await shop.outbox.transact({
-        cancels: [{ source: 'shop', timer: 't' }],
-        events: [{ ...event, key: token }],
-        token,
-      })
-      expect(shop.faults.inputs(READ).length).toEqual(2)
-      expect(tokens()).toEqual([token])
-    }
-  })
-
-  it("is retried with a new ClientRequestToken instead of the caller's if the event's sequence number changes", async () => {
-    shop.faults.next(WRITE, CONFLICT)
-    shop.faults.next('QueryCommand', 'none', otherWriter(auto))
-    const { events } = await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [auto], token: 'mine' })
-    expect(events).toMatchObject([{ inserted: true }])
-    expect(tokens()).toEqual(['mine', expect.not.stringMatching('mine')])
   })
 
   it('keeps its ClientRequestToken if an SDK retry ends in a sequence number conflict', async () => {

@@ -37,15 +37,17 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
     expect(cancels).toHaveLength(1)
   })
 
-  it.each(['transact', 'collect', 'commit'] as const)('`%s` uses `send` and `token`', async (name) => {
-    const { outbox } = openWiredShop()
+  it.each(['transact', 'collect', 'commit'] as const)('`%s` rejects an inherited `send`', async (name) => {
+    const { outbox, outboxRows } = openWiredShop()
     const send = vi.fn(async () => ({}))
-    const options = { token: 'mine', onExisting: 'commit' } as const
-    const request = form({ ...options, ...(name !== 'collect' && { writes: [], events: [EVENT] }) })
-    Object.defineProperty(Object.getPrototypeOf(request), 'send', { get: () => send })
-    if (name === 'collect') await outbox.collect(({ enqueue }) => enqueue(EVENT), request)
-    else await outbox[name](request as never)
-    expect(send).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ ClientRequestToken: 'mine' }))
+    const request = form({ send, onExisting: 'commit', ...(name !== 'collect' && { writes: [], events: [EVENT] }) })
+    const call = async () =>
+      name === 'collect'
+        ? outbox.collect(({ enqueue }) => enqueue(EVENT), request as never)
+        : outbox[name](request as never)
+
+    await expect(call()).rejects.toThrow('"send" is the name of an option, but the object inherits it')
+    expect([send.mock.calls, outboxRows.items()]).toEqual([[], []])
   })
 
   it.each([{}, { schema: z.string() }])('`create` of a definition keeps all members of the event', (more) => {
@@ -129,51 +131,22 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
 })
 
 describe('a method that only shares the name of an option', () => {
-  it('is not called by `transact`', async () => {
-    const { outbox } = openWiredShop()
-    let calls = 0
-    class Builder {
-      get events() {
-        return [EVENT]
-      }
-      async send(): Promise<unknown> {
-        calls += 1
-        return calls > 1 ? {} : outbox.transact(this)
-      }
-    }
-    expect(await new (class extends Builder {})().send()).toMatchObject({ events: [{ inserted: true }] })
-    expect(calls).toBe(1)
-  })
-
-  it('is not called by `collect`', async () => {
-    const { outbox, outboxRows } = openWiredShop()
-    let calls = 0
-    class Job {
-      async send(): Promise<unknown> {
-        calls += 1
-        return calls > 1 ? {} : outbox.collect(({ enqueue }) => enqueue(EVENT), this)
-      }
-    }
-    await new Job().send()
-    expect([calls, outboxRows.items().length]).toEqual([1, 1])
-  })
-
-  it('is left out of an event', () => {
+  it('is rejected in an event', async () => {
     class Order {
       source = 'shop'
       data = 'a'
       key(): void {}
     }
-    expect(defineEvent({ type: 't' }).create(new Order() as never)).toEqual({ source: 'shop', type: 't', data: 'a' })
+    const events = [defineEvent({ type: 't' }).create(new Order() as never)]
+    await expect(openWiredShop().outbox.transact({ events })).rejects.toThrow('key must be text')
   })
 
-  it('is not refused by `createConsumer`', () => {
+  it.each(['queue', 'outbox', 'ignore', 'logger', 'telemetry'])('is rejected by `createConsumer`: %s', (option) => {
     class Shipping {
       name = 'shipping'
-      handlers = [on('t', 'ship', () => {})]
-      queue(): void {}
-      ignore(): void {}
+      handlers = [on('t', 'ship', () => {})];
+      [option](): void {}
     }
-    expect(createConsumer(new Shipping() as never)).toBeTypeOf('function')
+    expect(() => createConsumer(new Shipping() as never)).toThrow(`${option} must`)
   })
 })

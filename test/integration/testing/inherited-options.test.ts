@@ -56,12 +56,11 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
   })
 })
 
-it('`runHandler` ignores a method of the event that only shares the name of a member', async () => {
+it('`runHandler` rejects a method of the event that only shares the name of a member', async () => {
   class Order {
     data = 1
     key(): void {}
   }
-  const seen = vi.fn()
-  await (await start()).runHandler(on('t', 'pay', seen), new Order() as never)
-  expect(seen.mock.calls[0]?.[0]).toMatchObject({ data: 1 })
+  const handler = on('t', 'pay', () => {})
+  await expect((await start()).runHandler(handler, new Order() as never)).rejects.toThrow('key must be text')
 })

@@ -4,6 +4,7 @@ import { unmarshall } from '@aws-sdk/util-dynamodb'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { unmarshalNative } from '../../../src/aws/marshal.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createSession } from '../../../src/transaction/dynamo-session.ts'
 import type { DocumentWrite } from '../../../src/transaction/item-forms.ts'
@@ -143,14 +144,15 @@ const anyWrite = fc
 
 it('transact sends the same request as DynamoDBDocumentClient, whichever properties are undefined', async () => {
   const { client, bodyOf } = recordingClient()
+  const clock = { ...systemClock, id: () => 'token' }
   await fc.assert(
     fc.asyncProperty(anyWrite, translateConfig, async (write, translate) => {
       const documentClient = DynamoDBDocumentClient.from(client, translate)
       const command = new TransactWriteCommand({ TransactItems: [write as never], ClientRequestToken: 'token' })
       const theirs = await bodyOf(() => documentClient.send(command))
       expect(theirs).toBeDefined()
-      const outbox = createOutbox({ documentClient, tableName: 'outbox' })
-      expect(await bodyOf(() => outbox.transact({ writes: [write], token: 'token' }))).toEqual(theirs)
+      const outbox = createOutbox({ documentClient, tableName: 'outbox', clock })
+      expect(await bodyOf(() => outbox.transact({ writes: [write] }))).toEqual(theirs)
     }),
     runs(1000),
   )

@@ -2,7 +2,6 @@ import { describe, expect, it, vi } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import { runAttempt } from '../../../src/handler/attempt.ts'
 import { beginAttempt } from '../../../src/handler/begin-attempt.ts'
-import { completeLedger } from '../../../src/handler/define/complete-ledger.ts'
 import { endAttempt } from '../../../src/handler/result/end-attempt.ts'
 import { dueAfterOutage } from '../../../src/handler/result/waits.ts'
 import { memoryOf } from '../../../src/handler/task/memory.ts'
@@ -20,7 +19,7 @@ const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
 function open() {
   const clock = testClock()
   const dynamo = createFakeDynamo()
-  const ledger = completeLedger(createLedger({ client: dynamo.client, tableName: 'ledger', clock }))
+  const ledger = createLedger({ client: dynamo.client, tableName: 'ledger', clock })
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
   const dependencies = { ledger, clock, memory: memoryOf(ledger, clock), logger, telemetry: { count: () => {} } }
   const run = vi.fn(async () => {})

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { failureReason, thrownReason } from '../../../src/base/errors.ts'
-import { failureKind as currentKind } from '../../../src/ops/failure-kind.ts'
-import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { failureKind } from '../../../src/ops/failure-kind.ts'
+import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { deadLetterResult } from '../../../src/worker/handle-row.ts'
 import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 
@@ -103,7 +103,7 @@ it.each([
   'auth_AuthenticationRequired_again',
   'ProvisionedThroughputExceededException',
 ])('%s is not taken for an id', (word) => {
-  expect(currentKind(`Error: ${word}`)).toBe(`Error: ${word}`)
+  expect(failureKind(`Error: ${word}`)).toBe(`Error: ${word}`)
 })
 
 it.each([

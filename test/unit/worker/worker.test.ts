@@ -399,11 +399,6 @@ describe('a worker that polls the outbox table', () => {
       'needs a FIFO queue',
     ],
     ['a `leaseSeconds` of 0', { leaseSeconds: 0 }, 'leaseSeconds'],
-    [
-      'a custom ledger if a handler has a `rateLimit`',
-      { ledger: { claim: () => {} }, handlers: [on('t', 'h', () => {}, { rateLimit: { runs: 1, perSeconds: 1 } })] },
-      'must be made by createLedger if a handler has a rateLimit',
-    ],
   ])('rejects %s', async (_, options, message) => {
     await expect(openWiredWorkers().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
       code: 'INVALID_SETTING',

@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from 'vitest'
-import { redriveMessages } from '../../../../src/deprecated/ops.ts'
 import { discard, discardRelated, forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
@@ -44,12 +43,6 @@ const sentBy = ({ operator }: WiredShop): number =>
 const withClockOffset = ({ system, clock }: WiredShop, ms: number) => ({
   ...system,
   clock: { ...clock, now: () => clock.now() + ms },
-})
-
-const queuesOf = ({ system, queue, deadLetters }: WiredShop) => ({
-  client: system.sqs,
-  queueUrl: queue.url,
-  deadLetterQueueUrl: deadLetters.url,
 })
 
 describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
@@ -112,12 +105,6 @@ describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
       const shop = await move25()
       expect(await discard(shop.system, { ...WHY, ...ALL })).toMatchObject({ done: 25, left: 0 })
       expect(shop.search('ping')).toEqual([])
-    })
-
-    it('by the deprecated `redriveMessages`, once each', async () => {
-      const shop = await move25()
-      whileReading(shop, () => letSqsMove(shop))
-      expect(await redriveMessages(queuesOf(shop), () => true)).toEqual({ redriven: 25, failed: 0, left: 25 })
     })
   })
 })
@@ -370,12 +357,4 @@ describe('a redriven event that SQS moves back is cleared, and not sent,', () =>
     await redrive(shop.system, renaming)
     expect(await redrive(shop.system, renaming)).toMatchObject({ done: 0, cleared: 1 })
   })
-})
-
-it('the deprecated `redriveMessages` takes equal copies once each, although they fail again', async () => {
-  const shop = open()
-  send(shop, 25, () => 'ping')
-  await shop.run(MINUTE)
-  whileReading(shop, shop.run)
-  expect(await redriveMessages(queuesOf(shop), () => true)).toEqual({ redriven: 25, failed: 0, left: 25 })
 })

@@ -4,13 +4,7 @@ import { marshall } from '@aws-sdk/util-dynamodb'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { marshalItem } from '../../../../src/aws/marshal.ts'
-import {
-  createConsumer,
-  createLedger,
-  type HandlerOptions,
-  on,
-  type RateLimit,
-} from '../../../../src/consumer/index.ts'
+import { createConsumer, type HandlerOptions, on, type RateLimit } from '../../../../src/consumer/index.ts'
 import { cursorText, parseCursor } from '../../../../src/handler/pages/cursor.ts'
 import { defineEvent } from '../../../../src/index.ts'
 import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
@@ -78,13 +72,6 @@ describe('createConsumer', () => {
   it('rejects handlers that configure different rates under the same rate limit name', () => {
     const handlers = [5, 6].map((runs) => make({ rateLimit: { ...limit, runs, name: 'provider' } }, `h${runs}`))
     expect(() => createConsumer({ name: 'c', handlers })).toThrow(refusal('handlers[1]'))
-  })
-
-  it('rejects a rate-limited handler if the custom ledger does not support rate limits', () => {
-    const { limits: _, ...ledger } = createLedger({ tableName: 'ledger' })
-    expect(() => createConsumer({ name: 'c', ledger, handlers: [make({ rateLimit: limit })] })).toThrow(
-      refusal('ledger'),
-    )
   })
 })
 

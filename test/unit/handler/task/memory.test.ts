@@ -7,8 +7,8 @@ import { testClock } from '../../../support/clock.ts'
 
 const openLedger = () => createLedger({ client: createFakeDynamo().client, tableName: 'ledger' })
 
-it('calls that share a ledger warn once, even if it lacks an optional method', async () => {
-  const { swapWorkerName: _, ...ledger } = openLedger()
+it('calls that share a ledger warn once', async () => {
+  const ledger = openLedger()
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   for (const eventId of ['1', '2'])
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId, logger }, () => {
