@@ -2,7 +2,8 @@ import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
-import { invalidSetting } from '../../src/base/options.ts'
+import { checkOptions, invalidSetting } from '../../src/base/options.ts'
+import { CONSUMER_OPTIONS } from '../../src/deployment/consumer-options.ts'
 import {
   type ConsumerDeclaration,
   type ConsumerOutline,
@@ -46,6 +47,7 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
   }
 
   checkDeclaration(`${path}: consumer`, consumer)
+  checkOptions(`${path}: consumer`, consumer, CONSUMER_OPTIONS)
   if (consumerName !== undefined && consumerName !== consumer.name)
     throw invalidSetting(
       `${path}: consumerName`,

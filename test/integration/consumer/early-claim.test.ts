@@ -1,5 +1,5 @@
 import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { createLedger, on } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, listRetries, pause, showEvent, verify } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
@@ -301,9 +301,10 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
 it('the consumer also claims early with a copy of the ledger', async () => {
   const shop = await openOrderedGroup(2)
   const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
-  shop.deploy({ handlers: [on('order.placed', 'pay', () => {})], ledger: { ...ledger } })
+  const claimNew = vi.fn(ledger.claimNew)
+  shop.deploy({ handlers: [on('order.placed', 'pay', () => {})], ledger: { ...ledger, claimNew } })
   await shop.deliver()
-  expect(statements(shop)).toContain('INSERT+UPDATE')
+  expect(claimNew).toHaveBeenCalledOnce()
 })
 
 it('each event commits once and in order if the process is killed at any AWS request', () =>

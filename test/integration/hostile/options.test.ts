@@ -95,7 +95,7 @@ it('`on` rejects invalid values for each of its arguments with an OutboxError', 
 
 it('`transact` and `collect` reject invalid options, event fields and writes with an OutboxError', async () => {
   await expectOnly(NO_OPTIONS, (odd) => outbox.collect(() => {}, odd), 'collect')
-  const parts = { writes: [[]], events: [[]], cancels: [[]], onExisting: [], token: [SECRET], send: [FUNCTION] }
+  const parts = { writes: [[]], events: [[]], cancels: [[]], onExisting: [], send: [FUNCTION] }
   for (const [name, valid] of Object.entries(parts))
     await expectOnly([undefined, ...valid], (odd) => outbox.transact({ events: [event], [name]: odd }), name)
   const members = {

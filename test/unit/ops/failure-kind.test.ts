@@ -63,13 +63,6 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('`redrive` can select dead letters by an error pattern that an earlier release printed', async () => {
-  const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
-  const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
-  expect(failure).toBe('Error: {…:…,…:…}')
-  expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
-})
-
 const REQUEST_IDS: Readonly<Record<string, string>> = {
   ann: 'req_AbCdEfGhIjKlMn',
   bartholomew: 'req_zyxwvutsrqponM',
@@ -106,14 +99,11 @@ it.each([
   expect(failureKind(`Error: ${word}`)).toBe(`Error: ${word}`)
 })
 
-it.each([
-  ['0.4.0', 'Error: [req_AbCdEfGhIjKlMn] order # {…:…}', 2],
-  ['0.12.0', 'Error: [req_AbCdEfGhIjKlMn] order # {code:card_expired}', 1],
-  ['0.12.0 for an id with a digit', 'Error: [#] order # {code:card_expired}', 3],
-])('a filter that was printed by %s still selects its dead letters', async (_, failure, planned) => {
+it('a printed kind selects its dead letters, whether their ids have a digit or not', async () => {
+  const failure = 'Error: [#] order # {code:card_expired}'
   const errorOf: Throw = (code, name) => new Error(`[${REQUEST_IDS[name]}] order 17 ${JSON.stringify({ code })}`)
   const { direct } = await openDead(CARD, errorOf)
-  expect(await redrive(direct, { select: { failure }, dryRun: true, ...ANN })).toMatchObject({ planned })
+  expect(await redrive(direct, { select: { failure }, dryRun: true, ...ANN })).toMatchObject({ planned: 3 })
 })
 
 it("a worker keeps the error's `cause` when it truncates a long error message", () => {

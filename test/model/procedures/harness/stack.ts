@@ -1,4 +1,5 @@
-import { CONSUMER_OPTIONS, type ConsumerOptions } from '../../../../src/consumer/consumer.ts'
+import type { ConsumerOptions } from '../../../../src/consumer/consumer.ts'
+import { CONSUMER_OPTIONS } from '../../../../src/deployment/consumer-options.ts'
 import type { RouteFilter } from '../../../../src/deployment/declaration.ts'
 import type { RelayOptions } from '../../../../src/relay/index.ts'
 import type { Process } from '../../simulator/process.ts'

@@ -1,0 +1,20 @@
+/** The options of `createConsumer`, which the constructs also check in the prop `consumer`. */
+export const CONSUMER_OPTIONS = {
+  name: true,
+  ledger: true,
+  queue: true,
+  outbox: true,
+  handlers: true,
+  ignore: true,
+  decode: true,
+  decodeFirst: true,
+  largeNumbers: true,
+  around: true,
+  logger: true,
+  telemetry: true,
+  clock: true,
+  leaseSeconds: true,
+  retentionSeconds: true,
+  maxDepth: true,
+  logErrorMessages: true,
+} as const
