@@ -5,7 +5,7 @@ import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
-import { areDeclared, checkReceiver, handlersOf, suggestHandler } from '../wiring/handler-names.ts'
+import { areDeclared, checkReceiver, handlersOf, knownHandlersText } from '../wiring/handler-names.ts'
 import { receiverOf, runsHandler } from '../wiring/namesakes.ts'
 import { readDeployedConsumers } from '../wiring/wiring.ts'
 
@@ -38,7 +38,7 @@ export async function checkNewName(
   if (areDeclared(receivers))
     throw new OutboxError(
       'INVALID_SETTING',
-      `${reason}${isElsewhere ? '' : suggestHandler(as, known)} Nothing was sent.`,
+      `${reason}${isElsewhere ? '' : knownHandlersText(known)} Nothing was sent.`,
     )
 
   const warnings = checkReceiver(receivers, as, unchecked)

@@ -5,7 +5,7 @@ import { openEntries, scanLedger } from '../store/open-lists.ts'
 import { type CheckedSystem, consumerPart, ledgers, selectsHandler } from '../system.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
-import { areDeclared, handlersOf, hasHandler, suggestHandler, undeclaredError } from '../wiring/handler-names.ts'
+import { areDeclared, handlersOf, hasHandler, knownHandlersText, undeclaredError } from '../wiring/handler-names.ts'
 import { type DeployedConsumers, readDeployedConsumers } from '../wiring/wiring.ts'
 
 export type KnownNames = WithWarnings & {
@@ -59,7 +59,7 @@ export async function findPauseLedgers(
       handlers.some((handler) => selectsHandler(consumer, handler)) ||
       owners.some((one) => one.ledgerTable === ledger.tableName),
   )
-  const warning = `No sign that ${name} ${hasRun ? 'is still deployed' : 'has handled an event'}. If the name is wrong, nothing stops.${suggestHandler(name, handlers)}`
+  const warning = `No sign that ${name} ${hasRun ? 'is still deployed' : 'has handled an event'}. If the name is wrong, nothing stops.${knownHandlersText(handlers)}`
   return {
     fitting: (fitting.length > 0 ? fitting : all).map(({ ledger }) => ledger),
     confirmed,

@@ -4,7 +4,7 @@ import { valuesOf } from '../one-or-many.ts'
 import { type CheckedSystem, type ConsumerResources, consumerPart } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
-import { didYouMean, handlersOf } from '../wiring/handler-names.ts'
+import { handlersOf, knownHandlersText } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { chooseNamesake } from './choose-namesake.ts'
@@ -37,7 +37,7 @@ export async function findConsumer(
   const matches = matchesAmong(candidates, listed[0], name)
 
   const [match] = matches
-  if (match === undefined) throw notFoundError(candidates, name, into === undefined ? handler : undefined)
+  if (match === undefined) throw notFoundError(candidates, into === undefined ? handler : undefined)
 
   const isListedOnce = listed.length === 1
   const hasUnrelatedMatch = [...matches, ...listed].some((other) => !isSameOrNamesake(match, other))
@@ -95,11 +95,10 @@ function runsHandlerForAny(consumer: WiredConsumer, handler: string, types: read
   return types.some((type) => runsHandler(consumer, handler, type))
 }
 
-/** Pass `handler` if `name` was taken from it, so that a similar handler can be suggested. */
-function notFoundError(candidates: readonly WiredConsumer[], name: string, handler: string | undefined): OutboxError {
+/** Pass `handler` if `name` was taken from it, so that the known handlers are listed. */
+function notFoundError(candidates: readonly WiredConsumer[], handler: string | undefined): OutboxError {
   const names = candidates.map((consumer) => consumer.name)
-  const handlerHint = handler === undefined ? '' : didYouMean(handler, candidates.flatMap(handlersOf))
-  const hint = handlerHint || didYouMean(name, names)
+  const hint = handler === undefined ? '' : knownHandlersText(candidates.flatMap(handlersOf))
 
   const rule = `must be one of the system's consumers: ${names.join(', ') || 'none'}`
   return new OutboxError('INVALID_SETTING', `consumer ${rule}.${hint}`, { details: { path: 'consumer' } })

@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { consumerPart, selectsHandler } from '../system.ts'
+import { selectsHandler } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'
 
@@ -64,7 +64,7 @@ export function checkReceiver(consumers: readonly WiredConsumer[], name: string,
     return []
   }
   return [
-    `${name} was not a handler when its consumer last ran.${suggestHandler(name, known)} Unless it was deployed since, each event waits 10 minutes, holds up its group, and becomes a dead letter.`,
+    `${name} was not a handler when its consumer last ran.${knownHandlersText(known)} Unless it was deployed since, each event waits 10 minutes, holds up its group, and becomes a dead letter.`,
   ]
 }
 
@@ -77,51 +77,15 @@ export function areDeclared(consumers: readonly WiredConsumer[]): boolean {
 export function undeclaredError(name: string, known: readonly string[], outcome: string): OutboxError {
   return new OutboxError(
     'INVALID_SETTING',
-    `The deployment has no handler ${name}.${suggestHandler(name, known)} ${outcome}`,
+    `The deployment has no handler ${name}.${knownHandlersText(known)} ${outcome}`,
   )
 }
 
 const MAX_LISTED = 20
 
-/**
- * Builds an error message suffix that suggests the most similar handler name, or else lists the known handlers. It
- * begins with a space, and is empty if no handler is known.
- */
-export function suggestHandler(name: string, known: readonly string[]): string {
+/** Lists the known handlers, as a suffix for a message. It begins with a space, and is empty if no handler is known. */
+export function knownHandlersText(known: readonly string[]): string {
   const names = [...new Set(known)].sort()
   const listed = names.slice(0, MAX_LISTED).join(', ') + (names.length > MAX_LISTED ? ', …' : '')
-  return didYouMean(name, names) || (names.length === 0 ? '' : ` Known handlers: ${listed}.`)
-}
-
-/**
- * Returns a "Did you mean …?" hint, or an empty string if no name is similar. Handler names are compared with handlers,
- * and consumer names with consumers.
- */
-export function didYouMean(name: string, known: readonly string[]): string {
-  const isHandler = name.includes('/')
-  // Base the allowed edit distance only on the part after the `/`. Otherwise a long consumer name would make all its
-  // handlers look similar.
-  const most = Math.max(2, Math.floor(name.slice(name.indexOf('/') + 1).length / 3))
-  const [closest] = known
-    .map((one) => (isHandler ? one : consumerPart(one)))
-    .map((one) => ({ one, edits: editsBetween(name.toLowerCase(), one.toLowerCase()) }))
-    .filter(({ one, edits }) => one !== name && edits <= most)
-    .sort((a, b) => a.edits - b.edits)
-
-  const meant = closest?.one ?? known.find((one) => !isHandler && one.endsWith(`/${name}`))
-  return meant === undefined ? '' : ` Did you mean ${meant}?`
-}
-
-/** The Levenshtein distance. */
-function editsBetween(from: string, to: string): number {
-  let above = Array.from({ length: to.length + 1 }, (_, n) => n)
-  for (const [row, character] of [...from].entries()) {
-    const costs = [row + 1]
-    for (const [n, other] of [...to].entries()) {
-      const replaced = (above[n] ?? 0) + Number(character !== other)
-      costs.push(Math.min(replaced, (above[n + 1] ?? 0) + 1, (costs[n] ?? 0) + 1))
-    }
-    above = costs
-  }
-  return above.at(-1) ?? 0
+  return names.length === 0 ? '' : ` Known handlers: ${listed}.`
 }

@@ -26,17 +26,19 @@ async function open(others: Record<string, Service> = {}) {
   return { ...drill, runs, broken, handler, order }
 }
 
-it('`replay` suggests the correct name and sends nothing when the handler name is misspelled', async () => {
+it('`replay` lists the known handlers and sends nothing when the handler name is misspelled', async () => {
   const drill = await open()
   await drill.order(['1', '2'], 'customer-9')
   for (const flags of ['', '--scan'])
     expect((await drill.type(`replay --source shop --handler shop/pya ${flags}`)).words).toContain(
-      'Did you mean shop/pay?',
+      'Known handlers: shop/pay',
     )
 
   const consumers = drill.system.consumers.map((one) => ({ ...one, handlers: ['shop/pay'] }))
   const typo = { source: 'shop', handlers: ['shop/pya'], by: 'ann', onEstimate: () => true }
-  await expect(replay({ ...drill.system, consumers }, typo)).rejects.toThrow('Did you mean shop/pay? Nothing was sent.')
+  await expect(replay({ ...drill.system, consumers }, typo)).rejects.toThrow(
+    'Known handlers: shop/pay. Nothing was sent.',
+  )
   await drill.order(['3'], 'customer-9')
   expect(drill.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
   expect((await drill.type('status')).words).toContain('Nothing needs attention.')

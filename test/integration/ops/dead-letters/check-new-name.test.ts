@@ -28,7 +28,7 @@ it.each([
 
 it('a misspelled handler of the same consumer is refused as unknown', async () => {
   const redriveAs = await open(['shop'])
-  await expect(redriveAs('shop/chrage')).rejects.toThrow('has no handler shop/chrage. Did you mean shop/charge?')
+  await expect(redriveAs('shop/chrage')).rejects.toThrow('has no handler shop/chrage. Known handlers: shop/charge')
 })
 
 it.each([

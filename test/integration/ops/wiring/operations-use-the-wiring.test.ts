@@ -6,7 +6,6 @@ import { readDeliveries, wasNotMeantFor } from '../../../../src/ops/forget/deliv
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
 import { checkRoutes } from '../../../../src/ops/status/wiring-notes.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { didYouMean } from '../../../../src/ops/wiring/handler-names.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
@@ -53,17 +52,6 @@ async function open(more: Partial<Service> = {}, others: Record<string, Service>
   return { ...world, system, runs, handler, changed, order, dropManifests }
 }
 
-it.each([
-  ['corrects swapped letters in a handler name', 'shop/pya', 'shop/pay'],
-  ['corrects the letter case of a handler name', 'Shop/PAY', 'shop/pay'],
-  ['corrects a missing letter in a handler name', 'shop/send-confirmaton', 'shop/send-confirmation'],
-  ['corrects a misspelled consumer name', 'shpo', 'shop'],
-  ['adds the missing consumer prefix to a handler name', 'pay', 'shop/pay'],
-  ['suggests nothing if no handler name is similar', 'shop/audit', undefined],
-])('`didYouMean` %s', (_, name, meant) => {
-  expect(didYouMean(name, ['shop/pay', 'shop/send-confirmation'])).toBe(meant ? ` Did you mean ${meant}?` : '')
-})
-
 describe('an unknown handler name', () => {
   const commands = (system: OutboxSystem, name: string, dryRun = false) => [
     () => replay(system, { ...REPLAY, handlers: [name], dryRun }),
@@ -77,13 +65,13 @@ describe('an unknown handler name', () => {
     await order('dead')
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
     for (const command of commands(declared, 'shop/pya'))
-      await expect(command()).rejects.toThrow(/no handler shop\/pya\. Did you mean shop\/pay\?/)
+      await expect(command()).rejects.toThrow(/no handler shop\/pya\. Known handlers: shop\/new, shop\/pay\./)
     expect(queue.receive(1)).toEqual([])
     expect((await readStatus(system)).pauses).toEqual([])
     for (const command of commands(declared, 'shop/new', true)) expect(await command()).not.toHaveProperty('warnings')
     for (const command of commands(system, 'shop/pya', true))
-      expect(await command()).toMatchObject({ warnings: [expect.stringContaining('Did you mean shop/pay?')] })
-    await expect(replay(system, { ...REPLAY, handlers: ['shpo/pay'] })).rejects.toThrow('Did you mean shop/pay?')
+      expect(await command()).toMatchObject({ warnings: [expect.stringContaining('Known handlers: shop/pay.')] })
+    await expect(replay(system, { ...REPLAY, handlers: ['shpo/pay'] })).rejects.toThrow('Known handlers: shop/pay.')
   })
 
   it("is rejected by the CLI if the consumer's SSM parameter lists its handlers", async () => {

@@ -96,7 +96,7 @@ describe('handler names in commands', () => {
     expect(await pause(system, { ...ANN, name: 'other/pay', dryRun: true })).toMatchObject({ confirmed: false })
     await expect(
       redrive(declaring('shop/charge'), { ...ANN, select: { handler: 'shop/pay' }, as: 'shpo/charge' }),
-    ).rejects.toThrow('Did you mean shop/charge? Nothing was sent.')
+    ).rejects.toThrow('Known handlers: shop/charge. Nothing was sent.')
   })
 
   it('`pause` applies to every ledger table that has rows for the handler', async () => {
