@@ -2,8 +2,6 @@ import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
 import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
 
-const BUILT_INS = join(import.meta.dirname, 'src/base/built-ins.ts')
-
 const ENTRIES = {
   index: 'src/index.ts',
   relay: 'src/relay/index.ts',
@@ -41,16 +39,6 @@ export default defineConfig([
     plugins: [lateCdkImports],
     // Editors show the comments of the type declarations, which stay.
     outputOptions: { comments: { jsdoc: false } },
-    // On an older Node.js, these say which version is needed, instead of "is not a function".
-    inputOptions: {
-      transform: {
-        inject: {
-          'Map.groupBy': [BUILT_INS, 'mapGroupBy'],
-          'Object.groupBy': [BUILT_INS, 'objectGroupBy'],
-          'Promise.withResolvers': [BUILT_INS, 'promiseWithResolvers'],
-        },
-      },
-    },
     clean: true,
     fixedExtension: false,
   },

@@ -1,4 +1,4 @@
-import { hash } from '../base/built-ins.ts'
+import { hash } from 'node:crypto'
 
 /** An event that you write. A `key` makes it idempotent, and a `group` keeps it in order. */
 export type NewEvent<Data = unknown, Type extends string = string> = {

@@ -1,5 +1,4 @@
 import { types } from 'node:util'
-import { isWellFormed } from '../base/built-ins.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
 import { parseTime } from '../base/time.ts'
@@ -130,7 +129,7 @@ const NOT_IN_ATTRIBUTES = '[\\p{Cc}\\p{Noncharacter_Code_Point}]'
  * and Unicode noncharacters (U+FDD0–U+FDEF, and all code points that end in FFFE or FFFF).
  */
 export function isAttributeText(value: string): boolean {
-  return /^[ -~]*$/.test(value) || (isWellFormed(value) && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
+  return /^[ -~]*$/.test(value) || (value.isWellFormed() && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
 }
 
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/

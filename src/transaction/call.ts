@@ -1,4 +1,4 @@
-import { hash } from '../base/built-ins.ts'
+import { hash } from 'node:crypto'
 import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isText } from '../base/members.ts'

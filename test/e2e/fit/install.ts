@@ -121,13 +121,9 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   console.log(`${titleOf(trial)}: works as printed, ${Math.round((performance.now() - started) / 1000)} s`)
 }
 
-/** Checks that the package rejects Node.js 20, and then installs a newer one as the page says. */
+/** Checks that the CLI rejects Node.js 20, and then installs a newer one as the page says. */
 async function replaceOldNode(project: string, manager: Trial['manager']): Promise<void> {
   await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
-  await type(
-    `cp ${join(import.meta.dirname, 'old-node.mjs')} . && node old-node.mjs import && node old-node.mjs require`,
-    project,
-  )
   for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
     if (line.startsWith(manager)) await type(line, project)
 }
