@@ -2,7 +2,6 @@ import { readFileSync, statSync } from 'node:fs'
 import { basename, dirname, extname, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { errorName } from '../../base/errors.ts'
-import { readTextFile } from '../../base/text-file.ts'
 import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { createCommand } from '../command.ts'
 import { loadEnvFiles } from '../env-files.ts'
@@ -122,7 +121,7 @@ export function splitArguments(
   const beforeDashes = dashes < 0 ? args.length : args.length - (typed.length - dashes - 1)
   const isModule = (word: string): boolean => /\.[cm]?[jt]sx?$/.test(word)
   const isProgram = (word: string): boolean =>
-    !isModule(word) || (isFile(word) && readTextFile(word).text.startsWith('#!'))
+    !isModule(word) || (isFile(word) && new TextDecoder().decode(readFileSync(word)).startsWith('#!'))
 
   const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
   const files = end < 0 ? args : args.slice(0, end)

@@ -61,7 +61,7 @@ export function templateCommand(io: Io): Command {
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
 
-      const written = routesFiles === undefined ? NO_ROUTES : readRoutes(routesFiles, io)
+      const written = routesFiles === undefined ? NO_ROUTES : readRoutes(routesFiles)
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
       const routes = templateRoutes(consumers, written)

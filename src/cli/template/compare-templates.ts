@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { readTextFile } from '../../base/text-file.ts'
 import type { RouteFilter } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
+import { readTextFile } from '../text-file.ts'
 import { EDITED_BY, SECURITY_SETTINGS, type Template } from './cloudformation.ts'
 import { findLostRoutes } from './compare-routes.ts'
 import { destinationsIn } from './own-destinations.ts'
@@ -57,7 +57,7 @@ export function describeLosses(path: string, template: Template, routes: readonl
 
 function readTemplate(path: string): Partial<Template> | null | undefined {
   try {
-    return JSON.parse(readTextFile(path).text)
+    return JSON.parse(readTextFile(path))
   } catch {
     return undefined
   }

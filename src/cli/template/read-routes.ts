@@ -1,19 +1,17 @@
 import { statSync } from 'node:fs'
 import { thrownReason } from '../../base/errors.ts'
-import { readTextFile } from '../../base/text-file.ts'
 import { type CheckedRoutes, readWrittenRoutes } from '../../destination/publishers/written-routes.ts'
-import { type Io, usageError } from '../io.ts'
+import { usageError } from '../io.ts'
+import { readTextFile } from '../text-file.ts'
 import type { TemplateConsumer } from './consumer-part.ts'
 
 /** Reads the file of `--routes`. Throws if it is missing or invalid. */
-export function readRoutes([file = '', ...more]: readonly string[], io: Io): CheckedRoutes {
+export function readRoutes([file = '', ...more]: readonly string[]): CheckedRoutes {
   if (more.length > 0) throw usageError('--routes takes one file. Put all routes into one list.')
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${JSON.stringify(file)}. Give --routes a JSON file with a list of routes.`)
 
-  const { text, warning } = readTextFile(file)
-  if (warning !== undefined) io.err(`warning: ${warning}\n`)
-
+  const text = readTextFile(file)
   const written = parse(file, text)
   checkKeys(file, text)
   return readWrittenRoutes(file, written)

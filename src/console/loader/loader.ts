@@ -1,8 +1,8 @@
-import { realpathSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import module, { createRequire } from 'node:module'
 import { dirname, extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { readTextFile } from '../../base/text-file.ts'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { MAX_STARTS } from '../../testing/lambda/failed-start.ts'
 import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
 
@@ -126,7 +126,7 @@ function typeScriptAdvice(file: string, error: string): readonly string[] {
 
 function isUtf16(file: string): boolean {
   try {
-    return readTextFile(file).encoding === 'UTF-16'
+    return getBOMEncoding(readFileSync(file))?.startsWith('utf-16') === true
   } catch {
     // A build may just have deleted the file.
     return false

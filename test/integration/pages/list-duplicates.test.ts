@@ -52,8 +52,6 @@ it.for<[string, Buffer]>([
   ['UTF-8 with a BOM', Buffer.from(`\ufeff${FILE}`)],
   ['UTF-16LE with a BOM', Buffer.from(`\ufeff${FILE}\r\n`, 'utf16le')],
   ['UTF-16BE with a BOM', Buffer.from(`\ufeff${FILE}`, 'utf16le').swap16()],
-  ['UTF-16LE', Buffer.from(FILE, 'utf16le')],
-  ['UTF-16BE', Buffer.from(FILE, 'utf16le').swap16()],
 ])('reads a file in %s', ([, bytes]) => {
   expect(listDuplicates(bytes, PERIOD)).toMatchObject({ code: 0, lines: queued('c') })
 })
@@ -63,6 +61,11 @@ it('refuses a file in Windows-1252, whose different names would look like copies
   const err = expect.stringContaining('events.json has an unsupported encoding')
 
   expect(listDuplicates(Buffer.from(text, 'latin1'), PERIOD)).toEqual({ code: 2, lines: [], err })
+})
+
+it('refuses a file in UTF-16 without a BOM', () => {
+  const err = expect.stringContaining('events.json has an unsupported encoding')
+  expect(listDuplicates(Buffer.from(FILE, 'utf16le'), PERIOD)).toEqual({ code: 2, lines: [], err })
 })
 
 it('does not blame the encoding if the file ends within a character', () => {

@@ -23,8 +23,6 @@ it.each([
   ['UTF-8 with CR line endings', (FIRST + SECOND).replaceAll('\n', '')],
   ['UTF-16 LE', utf16(BOM + FIRST + SECOND)],
   ['UTF-16 BE', utf16(BOM + FIRST + SECOND).swap16()],
-  ['UTF-16 LE without a byte order mark', utf16(FIRST + SECOND)],
-  ['UTF-16 BE without a byte order mark', utf16(FIRST + SECOND).swap16()],
 ])('an env file in %s is read without warnings', (_, content) => {
   expect(load([content])).toEqual({ env, warnings: [] })
 })
@@ -32,10 +30,15 @@ it.each([
 it.each([
   ['Windows-1252', [Buffer.from(`CITY="Köln \x80"\r\n${SECOND}`, 'latin1')], 'Windows-1252'],
   ['UTF-8 with a comment in Latin-1', [Buffer.from('# für\n', 'latin1'), Buffer.from(FIRST + SECOND)], 'Windows-1252'],
-  ['UTF-8 with UTF-16 lines appended by PowerShell', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
+  ['UTF-8 with UTF-16 lines appended by PowerShell', [Buffer.from(FIRST), utf16(SECOND)], 'PowerShell'],
   ['UTF-32', [utf16((BOM + FIRST + SECOND).replace(/./gs, '$&\0'))], 'UTF-32'],
-])('the CLI warns that it guessed the encoding of an env file in %s', (_, parts, encoding) => {
-  expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
+  ['UTF-16 LE without a byte order mark', [utf16(SECOND)], 'UTF-16 without a byte order mark'],
+  ['UTF-16 BE without a byte order mark', [utf16(SECOND).swap16()], 'UTF-16 without a byte order mark'],
+  ['UTF-16 that is cut off', [utf16(BOM + SECOND).subarray(0, -1)], 'not valid UTF-16LE'],
+])('an env file in %s is refused, and sets nothing', (_, parts, cause) => {
+  const env = {}
+  expect(() => load([Buffer.concat(parts)], env)).toThrow(new RegExp(`0\\.env .*${cause}.* Save the file as UTF-8`))
+  expect(env).toEqual({})
 })
 
 it('the CLI warns that references such as $HOST in an env file are not expanded', () => {
