@@ -80,7 +80,7 @@ describe('an unknown handler name', () => {
     const line = 'replay --source shop --handler shop/pya --by ann --yes'.split(' ')
     const warned = await runCommand([...line, ...where])
     expect(warned.code).toEqual(0)
-    expect(warned.err.replace(/\s+/g, ' ')).toEqual(expect.stringContaining('mean shop/pay?'))
+    expect(warned.err.replace(/\s+/g, ' ')).toEqual(expect.stringContaining('Known handlers: shop/pay.'))
     const { outboxTable, consumers } = system
     await serveParameters({
       'Shop/Outbox': {
