@@ -1,16 +1,10 @@
 import { createInterface } from 'node:readline'
-import { setFlagsFromString } from 'node:v8'
 import { startTimer, systemClock } from '../base/clock.ts'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { currentLimits } from './client-settings.ts'
 import { EXIT } from './io.ts'
 import { createOutput } from './output.ts'
 import { runCli } from './run-cli.ts'
-
-// Make V8 collect garbage sooner. With the default settings, a command that sends many requests grows its heap to
-// several times the size of its live objects.
-setFlagsFromString('--semi-space-growth-factor=1')
-setFlagsFromString('--heap-growing-percent=50')
 
 const interrupted = new AbortController()
 // Only `dev`, `console` and `status --watch` write to stdout before they have finished, and they end with it. A closed stderr

@@ -1,5 +1,4 @@
 import type { Agent } from 'node:http'
-import { homedir } from 'node:os'
 import { clientSettings } from '../aws/client-settings.ts'
 import { omitUndefined } from '../base/members.ts'
 import { createClockCheck } from './clock-check.ts'
@@ -30,7 +29,6 @@ let command: Network & { readonly access: Access; readonly limits?: RequestLimit
 
 /** Sets the proxy, the credentials and the time limits for the clients of a command. It makes no request. */
 export function beginCommand(io: Io, profile: string | undefined): RequestLimits {
-  ensureHome()
   const limits = createRequestLimits(io.signal)
   const said = new Set<string>()
   const warn = (warning: string): void => {
@@ -42,15 +40,6 @@ export function beginCommand(io: Io, profile: string | undefined): RequestLimits
   const credentials: Credentials = (caller) => limits.awaitCredentials(load(caller))
   command = { ...network, limits, access: { credentials, ...omitUndefined({ profile }) } }
   return limits
-}
-
-/** The SDK throws if a user has neither `HOME` nor an entry in `/etc/passwd`. Docker gives such a user the home `/`. */
-function ensureHome(): void {
-  try {
-    homedir()
-  } catch {
-    process.env['HOME'] = '/'
-  }
 }
 
 /** The time limits of the command, if one has begun. */

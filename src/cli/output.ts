@@ -1,4 +1,5 @@
-import { fstatSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
+import { Socket } from 'node:net'
 
 export type Output = {
   readonly write: (text: string) => void
@@ -11,7 +12,7 @@ export type Output = {
  * `onEnd` is called if the stream takes no more output, for either reason.
  */
 export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number }, onEnd?: () => void): Output {
-  const isFile = isKnownFile(stream.fd)
+  const isFile = !(stream instanceof Socket)
   let failure: string | undefined
   let written: Promise<unknown> = Promise.resolve()
 
@@ -39,14 +40,5 @@ export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number 
       if (stream.writableLength > 0) await new Promise((resolve) => stream.write('', resolve))
       return failure === 'EPIPE' ? undefined : failure
     },
-  }
-}
-
-/** False if `fstat` fails, as it does for redirected output with Node for Windows under Wine. The stream still works. */
-function isKnownFile(fd: number): boolean {
-  try {
-    return fstatSync(fd).isFile()
-  } catch {
-    return false
   }
 }

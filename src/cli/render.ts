@@ -1,45 +1,20 @@
 import Table from 'cli-table3'
+import stringWidth from 'string-width'
+import wrapAnsi from 'wrap-ansi'
 import { chunksOf } from '../base/chunks.ts'
 import { isTinyScan, scanText } from '../ops/format.ts'
 import { escapeBidi, printable } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import type { Io } from './io.ts'
 
-/**
- * The number of terminal columns that a line takes. A CJK character or an emoji takes two. Text that is not ASCII is
- * measured by cli-table3, so that the result agrees with the tables that it draws.
- */
-function columnsOf(line: string): number {
-  if (/^\p{ASCII}*$/u.test(line)) return line.length
-
-  const table = createTable([])
-  table.push([printable(line)])
-  return table.width - FRAME
-}
-
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
 export function wrap(text: string, width: number): string {
-  return fillLines(text.match(/\S+/g)?.map(printable) ?? [], ' ', width)
+  return wrapAnsi(text.match(/\S+/g)?.map(printable).join(' ') ?? '', width)
 }
 
 /** Breaks a name into lines between any two characters, and keeps all of its spaces. */
 function split(name: string, width: number): string {
-  if (columnsOf(name) <= width) return name
-
-  const characters = Array.from(new Intl.Segmenter().segment(name), ({ segment }) => segment)
-  return fillLines(characters, '', width)
-}
-
-function fillLines(parts: readonly string[], separator: string, width: number): string {
-  const lines: string[] = []
-  let used = 0
-  for (const part of parts) {
-    const size = columnsOf(part)
-    const fits = lines.length > 0 && used + separator.length + size <= width
-    lines.push(fits ? `${lines.pop()}${separator}${part}` : part)
-    used = fits ? used + separator.length + size : size
-  }
-  return lines.join('\n')
+  return wrapAnsi(name, width, { hard: true, wordWrap: false, trim: false })
 }
 
 const LINE_BREAKS = { words: wrap, exact: (value: string): string => value, split }
@@ -162,8 +137,9 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
   return `${table.toString()}\n`
 }
 
+/** In terminal columns. string-width has the version that cli-table3 uses, so that both agree on a table's width. */
 function longestLine(text: string): number {
-  return text.split('\n').reduce((longest, line) => Math.max(longest, columnsOf(line)), 0)
+  return text.split('\n').reduce((longest, line) => Math.max(longest, stringWidth(line)), 0)
 }
 
 function naturalWidths(head: Row, rows: readonly Row[]): number[] {

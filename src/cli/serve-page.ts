@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import open from 'open'
 import type { Command } from 'commander'
 import { currentLimits } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
@@ -44,22 +44,10 @@ export async function untilInterrupted(
   const address = url(path)
   printReport(io, { json: { url: address }, text: verbatim(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
   if (remark !== undefined) printToStderr(io, verbatim(remark))
-  if (options.open && io.isTerminal) openBrowser(address)
+  // A failure is ignored, because the URL is also printed.
+  if (options.open && io.isTerminal) open(address).catch(() => {})
 
   if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
   await stop()
   return { ok: true }
-}
-
-const OPENERS: Readonly<Record<string, readonly string[]>> = {
-  darwin: ['open'],
-  win32: ['rundll32', 'url.dll,FileProtocolHandler'],
-}
-
-/** Opens the URL in the default browser. Errors are ignored, because the URL is also printed. */
-function openBrowser(address: string): void {
-  const [file = '', ...args] = OPENERS[process.platform] ?? ['xdg-open']
-  spawn(file, [...args, address], { stdio: 'ignore', detached: true })
-    .on('error', () => {})
-    .unref()
 }

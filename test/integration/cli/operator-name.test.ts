@@ -50,12 +50,12 @@ const WITHOUT_PASSWD_ENTRY = `
   os.homedir = () => process.env.HOME ?? os.userInfo().homedir;
   syncBuiltinESMExports();`
 
-it('works for a user who has no home directory either', async () => {
+it('works in a container whose user has no entry in /etc/passwd, and so the home /', async () => {
   const { where } = await startSystemWithCli(dynamo.client, { shop: { handlers: [on('a', 'pay', () => {})] } })
   const bin = fileURLToPath(new URL('../../../src/cli/bin.ts', import.meta.url))
   const preload = `data:text/javascript,${encodeURIComponent(WITHOUT_PASSWD_ENTRY)}`
   const argv = ['--import', preload, bin, 'redrive', '--all', ...where]
 
-  const { stdout } = await promisify(execFile)(process.execPath, argv, { env: { ...process.env, HOME: undefined } })
+  const { stdout } = await promisify(execFile)(process.execPath, argv, { env: { ...process.env, HOME: '/' } })
   expect(stdout).toContain('0 dead letters would be redriven')
 })
