@@ -29,6 +29,9 @@ const POOL = { keepAlive: true, maxSockets: 50 }
  */
 const PlainAgent: typeof HttpAgent = Object.getPrototypeOf(HttpsAgent)
 
+/** Called for each request. The function that it returns ends the request before its timeout, by returning an error. */
+export type CutOff = (request: ClientRequest) => () => Error | undefined
+
 type ClientSettings = {
   readonly maxAttempts: number
   readonly requestHandler: { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpsAgent }
@@ -42,13 +45,14 @@ type ClientSettings = {
 export function clientSettings(
   requestMs: number = REQUEST_MS,
   createHttpsAgent: (pool: AgentOptions) => HttpsAgent = (pool) => new HttpsAgent(pool),
+  cutOff?: CutOff,
 ): ClientSettings {
   return {
     ...sdkDefaults(),
     maxAttempts: 2,
     requestHandler: {
-      httpAgent: withSocketTimeouts(new PlainAgent(POOL), requestMs),
-      httpsAgent: withSocketTimeouts(createHttpsAgent(POOL), requestMs),
+      httpAgent: withSocketTimeouts(new PlainAgent(POOL), requestMs, cutOff),
+      httpsAgent: withSocketTimeouts(createHttpsAgent(POOL), requestMs, cutOff),
     },
   }
 }
@@ -60,7 +64,7 @@ type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
  * Adds a timeout to every request of an HTTP agent, and stops the agent from reusing connections that have probably
  * been dropped.
  */
-function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
+function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: number, cutOff?: CutOff): Agent {
   const limit = createTimeLimit(requestMs)
   const add = Reflect.get(agent, 'addRequest') as AddRequest
 
@@ -76,11 +80,12 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
 
   let credentialsMs = requestMs
   const startTimeout = (request: ClientRequest): (() => void) => {
-    if (!asksForCredentials(request)) return limit((error) => request.destroy(error))
-    return limit((error) => {
-      credentialsMs = Math.max(requestMs, SLOW_CREDENTIALS_MS)
+    const isForCredentials = asksForCredentials(request)
+    const expire = (error: Error): void => {
+      if (isForCredentials) credentialsMs = Math.max(requestMs, SLOW_CREDENTIALS_MS)
       request.destroy(error)
-    }, credentialsMs)
+    }
+    return limit(expire, isForCredentials ? credentialsMs : requestMs, cutOff?.(request))
   }
 
   const addRequest: AddRequest = (request, ...more) => {

@@ -4,14 +4,16 @@ const TICK_MS = 250
 
 /**
  * Starts the timeout of one request, and returns a function to call when the request has finished. Calls `expire` if
- * the request times out first. `limitMs` replaces the timer's usual limit.
+ * the request times out first. `limitMs` replaces the timer's usual limit. `cutOff` is asked at the start and at each
+ * tick, and ends the request early by returning an error.
  */
-export type RequestTimer = (expire: (error: Error) => void, limitMs?: number) => () => void
+export type RequestTimer = (expire: (error: Error) => void, limitMs?: number, cutOff?: () => Error | undefined) => () => void
 
 type Request = {
   readonly ticket: number
   readonly limitMs: number
   readonly expire: (error: Error) => void
+  readonly cutOff: (() => Error | undefined) | undefined
   waitedMs: number
 }
 
@@ -33,12 +35,17 @@ export function createTimeLimit(usualMs: number): RequestTimer {
   let ended = Number.POSITIVE_INFINITY
   let isTicking = false
 
+  const check = (request: Request): void => {
+    const error = request.waitedMs > request.limitMs ? timeoutError(request.limitMs) : request.cutOff?.()
+    if (error === undefined) return
+    open.delete(request)
+    request.expire(error)
+  }
+
   const tick = (): boolean => {
     for (const request of open) {
       request.waitedMs = request.ticket > ended ? TICK_MS : request.waitedMs + TICK_MS
-      if (request.waitedMs <= request.limitMs) continue
-      open.delete(request)
-      request.expire(Object.assign(new Error(`no answer within ${request.limitMs} ms`), { name: 'TimeoutError' }))
+      check(request)
     }
 
     ended = Number.POSITIVE_INFINITY
@@ -46,9 +53,10 @@ export function createTimeLimit(usualMs: number): RequestTimer {
     return isTicking
   }
 
-  return (expire, limitMs = usualMs) => {
-    const request = { ticket: tickets++, limitMs, expire, waitedMs: 0 }
+  return (expire, limitMs = usualMs, cutOff = undefined) => {
+    const request = { ticket: tickets++, limitMs, expire, cutOff, waitedMs: 0 }
     open.add(request)
+    check(request)
     if (!isTicking) repeatInBackground(TICK_MS, tick)
     isTicking = true
 
@@ -56,6 +64,10 @@ export function createTimeLimit(usualMs: number): RequestTimer {
       if (open.delete(request)) ended = Math.min(ended, request.ticket)
     }
   }
+}
+
+function timeoutError(limitMs: number): Error {
+  return Object.assign(new Error(`no answer within ${limitMs} ms`), { name: 'TimeoutError' })
 }
 
 /** The timeout of one call on a user-supplied client, including the SDK's own retries. */

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline'
 import { startTimer, systemClock } from '../base/clock.ts'
 import { PACKAGE_VERSION } from '../base/version.ts'
-import { currentLimits } from './client-settings.ts'
+import { currentDeadline } from './client-settings.ts'
 import { EXIT } from './io.ts'
 import { createOutput } from './output.ts'
 import { runCli } from './run-cli.ts'
@@ -66,7 +66,7 @@ async function exit(): Promise<void> {
   if (isExiting) return
   isExiting = true
 
-  currentLimits()?.close()
+  currentDeadline()?.close()
   if (!interrupted.signal.aborted) stopListening()
 
   const failure = await out.flush()

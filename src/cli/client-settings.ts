@@ -5,7 +5,7 @@ import { createClockCheck } from './clock-check.ts'
 import { type Credentials, createCredentials } from './credentials.ts'
 import type { Io } from './io.ts'
 import { createProxyAgent } from './proxy.ts'
-import { createRequestLimits, type RequestLimits } from './request-limits.ts'
+import { type CommandDeadline, createCommandDeadline } from './command-deadline.ts'
 
 const REQUEST_MS = 30_000
 
@@ -13,7 +13,8 @@ type Access = { readonly profile?: string; readonly credentials?: Credentials }
 type Network = {
   readonly env: Io['env']
   readonly warn?: (warning: string) => void
-  readonly watchers: readonly ((agent: Agent) => void)[]
+  readonly checkClock?: (agent: Agent) => void
+  readonly deadline?: CommandDeadline
 }
 type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
 
@@ -21,30 +22,25 @@ type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
  * The environment and credentials that all AWS clients share. Module state is enough, because a process runs only one
  * command.
  */
-let command: Network & { readonly access: Access; readonly limits?: RequestLimits } = {
-  env: {},
-  access: {},
-  watchers: [],
-}
+let command: Network & { readonly access: Access } = { env: {}, access: {} }
 
-/** Sets the proxy, the credentials and the time limits for the clients of a command. It makes no request. */
-export function beginCommand(io: Io, profile: string | undefined): RequestLimits {
-  const limits = createRequestLimits(io.signal)
+/** Sets the proxy, the credentials and the deadline for the clients of a command. It makes no request. */
+export function beginCommand(io: Io, profile: string | undefined): CommandDeadline {
+  const deadline = createCommandDeadline(io.signal)
   const said = new Set<string>()
   const warn = (warning: string): void => {
     if (!said.has(warning)) io.err(`${warning}\n`)
     said.add(warning)
   }
-  const network = { env: io.env, warn, watchers: [createClockCheck(io), limits.watch] }
-  const load = createCredentials(io, profile, connections(network))
-  const credentials: Credentials = (caller) => limits.awaitCredentials(load(caller))
-  command = { ...network, limits, access: { credentials, ...omitUndefined({ profile }) } }
-  return limits
+  const network = { env: io.env, warn, checkClock: createClockCheck(io), deadline }
+  const credentials = createCredentials(io, profile, connections(network))
+  command = { ...network, access: { credentials, ...omitUndefined({ profile }) } }
+  return deadline
 }
 
-/** The time limits of the command, if one has begun. */
-export function currentLimits(): RequestLimits | undefined {
-  return command.limits
+/** The deadline of the command, if one has begun. */
+export function currentDeadline(): CommandDeadline | undefined {
+  return command.deadline
 }
 
 /**
@@ -62,8 +58,8 @@ export function cliClientConfig(): Access & Connections {
  * Creates the SDK's request handler. Only `https:` requests use the proxy. AWS endpoints use HTTPS, so an `http:`
  * endpoint is taken to be an emulator.
  */
-function connections({ env, warn, watchers }: Network): Connections {
-  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env, undefined, warn))
-  for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) for (const watch of watchers) watch(agent)
+function connections({ env, warn, checkClock, deadline }: Network): Connections {
+  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env, undefined, warn), deadline?.cutOff)
+  for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) checkClock?.(agent)
   return { requestHandler }
 }

@@ -2,7 +2,7 @@ import { commandLine } from '../ops/command-line.ts'
 import { pluralize } from '../ops/format.ts'
 import { createResumption, type Resumption } from '../ops/stored-messages/resumption.ts'
 import { PARKED_REASON } from '../ops/stored-messages/stored-letters.ts'
-import { currentLimits } from './client-settings.ts'
+import { currentDeadline } from './client-settings.ts'
 import type { Io } from './io.ts'
 import { type Block, commandBlock, printToStderr } from './report.ts'
 
@@ -24,7 +24,7 @@ export async function withResumption<Result>(
 ): Promise<Result> {
   let isAnnounced = false
   const resumption = createResumption((step) => {
-    currentLimits()?.follow(step)
+    currentDeadline()?.follow(step)
     if (io.signal.aborted && step !== 'ended') announce()
   })
 

@@ -14,7 +14,7 @@ export type Io = {
   readonly ask?: (question: string) => Promise<string>
   /** The width of the output. */
   readonly columns: number
-  /** Aborted by Ctrl-C or SIGTERM. The command then stops after its current AWS request: see `request-limits.ts`. */
+  /** Aborted by Ctrl-C or SIGTERM. The command then stops after its current AWS request: see `command-deadline.ts`. */
   readonly signal: AbortSignal
   /** Sets the exit code. */
   readonly finish: (code: ExitCode) => void

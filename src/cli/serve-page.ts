@@ -1,6 +1,6 @@
 import open from 'open'
 import type { Command } from 'commander'
-import { currentLimits } from './client-settings.ts'
+import { currentDeadline } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { printReport, printToStderr, type Report, verbatim } from './report.ts'
 
@@ -39,7 +39,7 @@ export async function untilInterrupted(
   { url, stop }: RunningServer,
   { io, options, path, remark }: ServeContext,
 ): Promise<Report> {
-  currentLimits()?.keepWaiting()
+  currentDeadline()?.keepWaiting()
 
   const address = url(path)
   printReport(io, { json: { url: address }, text: verbatim(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)

@@ -22,10 +22,18 @@ const BIN = join(import.meta.dirname, '../../../src/cli/bin.ts')
 const TICK_MS = 250
 
 /** The CLI counts its time in ticks. Here the test sends them, so that the machine's speed does not matter. */
-const MANUAL_TICKS = `const real = setInterval
-  let tick
-  globalThis.setInterval = (call, ms) => ms === ${TICK_MS} && !tick ? ((tick = call), real(() => {}, 1e6)) : real(call, ms)
-  process.on('message', (ticks) => { while (ticks-- > 0) tick(); process.send('done') })`
+const MANUAL_TICKS = `const [start, stop] = [setInterval, clearInterval]
+  const calls = new Map()
+  globalThis.setInterval = (call, ms) => {
+    if (ms !== ${TICK_MS}) return start(call, ms)
+    const timer = start(() => {}, 1e6)
+    return calls.set(timer, call), timer
+  }
+  globalThis.clearInterval = (timer) => (calls.delete(timer), stop(timer))
+  process.on('message', (ticks) => {
+    while (ticks-- > 0) for (const call of [...calls.values()]) call()
+    process.send('done')
+  })`
 
 /** As under `npx`. The time in which the CLI expects npm's echo of a signal ends with the next tick. */
 const UNDER_NPX = `process.env.npm_lifecycle_script = 'dynamodb-outbox'

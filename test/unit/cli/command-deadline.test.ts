@@ -1,47 +1,42 @@
 import { EventEmitter } from 'node:events'
-import { Agent } from 'node:http'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { createRequestLimits } from '../../../src/cli/request-limits.ts'
+import { createTimeLimit } from '../../../src/aws/time-limit.ts'
+import { createCommandDeadline } from '../../../src/cli/command-deadline.ts'
+
+const requestOf = (action: string) => Object.assign(new EventEmitter(), { getHeader: () => action })
 
 it('the time at a prompt does not count as silence, even after a request has failed', async () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
-  const limits = createRequestLimits(new AbortController().signal)
-  const agent = Object.assign(new Agent(), { addRequest: (_: unknown) => {} })
-  limits.watch(agent)
-  const typed = Promise.withResolvers<void>()
+  const deadline = createCommandDeadline(new AbortController().signal)
   const ended = vi.fn()
-  void limits
-    .run(async () => {
-      const request = Object.assign(new EventEmitter(), { getHeader: () => 'AssumeRole' })
-      agent.addRequest(request)
-      request.emit('close')
-      await limits.awaitCredentials(typed.promise)
-      await new Promise(() => {})
-    })
-    .catch(ended)
+  void deadline.run(() => new Promise(() => {})).catch(ended)
 
+  const failed = requestOf('AssumeRole')
+  deadline.cutOff(failed as never)
+  failed.emit('close')
   await vi.advanceTimersByTimeAsync(600_000)
   expect(ended).not.toHaveBeenCalled()
-  typed.resolve()
+
+  deadline.cutOff(requestOf('Query') as never)
   await vi.advanceTimersByTimeAsync(60_000)
   expect(ended).toHaveBeenCalledWith(expect.objectContaining({ name: 'TimeoutError' }))
 })
 
-/** The limits of a command that has just got a signal, and never ends by itself. */
+/** The deadline of a command that has just got a signal, and never ends by itself. */
 function interrupted() {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
-  const limits = createRequestLimits(AbortSignal.abort())
-  const agent = Object.assign(new Agent(), { addRequest: (_: unknown) => {} })
-  limits.watch(agent)
-  void limits.run(() => new Promise(() => {})).catch(() => {})
+  const deadline = createCommandDeadline(AbortSignal.abort())
+  const startTimer = createTimeLimit(30_000)
+  void deadline.run(() => new Promise(() => {})).catch(() => {})
   /** Sends a request that takes `ms`. Returns false if it is cut off. */
   const send = async (ms: number, action = 'Query'): Promise<boolean> => {
-    const request = new EventEmitter()
+    const request = requestOf(action)
     const destroy = vi.fn(() => request.emit('error') && request.emit('close'))
-    agent.addRequest(Object.assign(request, { getHeader: () => action, destroy }))
+    const finish = startTimer(destroy, undefined, deadline.cutOff(request as never))
     await vi.advanceTimersByTimeAsync(ms)
+    finish()
     if (destroy.mock.calls.length > 0) return false
     const response = Object.assign(new EventEmitter(), { statusCode: 200 })
     request.emit('response', response)
@@ -54,7 +49,7 @@ function interrupted() {
     while (seconds < 60 && (await send(1000))) seconds += 1
     return seconds
   }
-  return { limits, send, secondsLeft }
+  return { deadline, send, secondsLeft }
 }
 
 it('after a signal, responses give an ordinary command no more time', async () => {
@@ -62,28 +57,29 @@ it('after a signal, responses give an ordinary command no more time', async () =
 })
 
 it('other work ends early enough for the held groups, whose resuming then continues', async () => {
-  const { limits, secondsLeft } = interrupted()
-  limits.follow('held')
+  const { deadline, secondsLeft } = interrupted()
+  deadline.follow('held')
   expect(await secondsLeft()).toBe(4)
-  limits.follow('resuming')
+  deadline.follow('resuming')
   expect(await secondsLeft()).toBe(60)
-  limits.follow('ended')
+  deadline.follow('ended')
   expect(await secondsLeft()).toBe(5)
 })
 
 it('reads do not prolong the resuming while its sends get no response', async () => {
-  const { limits, send, secondsLeft } = interrupted()
-  limits.follow('resuming')
+  const { deadline, send, secondsLeft } = interrupted()
+  deadline.follow('resuming')
   expect(await send(3000, 'SendMessageBatch')).toBe(false)
   expect(await secondsLeft()).toBe(5)
 })
 
 it('after a request was cut off, a resumed group gives the same action new time', async () => {
-  const { limits, send, secondsLeft } = interrupted()
-  limits.follow('resuming')
+  const { deadline, send, secondsLeft } = interrupted()
+  deadline.follow('resuming')
   expect(await send(3000, 'SendMessageBatch')).toBe(false)
-  expect([await send(2500), await send(2500)]).toEqual([true, true])
-  limits.follow('resumed')
+  expect(await send(250, 'SendMessageBatch')).toBe(false)
+  expect([await send(2500), await send(2250)]).toEqual([true, true])
+  deadline.follow('resumed')
   expect(await send(2500, 'SendMessageBatch')).toBe(true)
   expect(await secondsLeft()).toBe(60)
 })
