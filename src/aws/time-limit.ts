@@ -7,7 +7,11 @@ const TICK_MS = 250
  * the request times out first. `limitMs` replaces the timer's usual limit. `cutOff` is asked at the start and at each
  * tick, and ends the request early by returning an error.
  */
-export type RequestTimer = (expire: (error: Error) => void, limitMs?: number, cutOff?: () => Error | undefined) => () => void
+export type RequestTimer = (
+  expire: (error: Error) => void,
+  limitMs?: number,
+  cutOff?: () => Error | undefined,
+) => () => void
 
 type Request = {
   readonly ticket: number

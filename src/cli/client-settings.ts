@@ -2,37 +2,30 @@ import type { Agent } from 'node:http'
 import { clientSettings } from '../aws/client-settings.ts'
 import { omitUndefined } from '../base/members.ts'
 import { createClockCheck } from './clock-check.ts'
+import { type CommandDeadline, createCommandDeadline } from './command-deadline.ts'
 import { type Credentials, createCredentials } from './credentials.ts'
 import type { Io } from './io.ts'
-import { createProxyAgent } from './proxy.ts'
-import { type CommandDeadline, createCommandDeadline } from './command-deadline.ts'
+import { ProxyAgent } from './proxy.ts'
 
 const REQUEST_MS = 30_000
 
 type Access = { readonly profile?: string; readonly credentials?: Credentials }
 type Network = {
-  readonly env: Io['env']
-  readonly warn?: (warning: string) => void
   readonly checkClock?: (agent: Agent) => void
   readonly deadline?: CommandDeadline
 }
 type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
 
 /**
- * The environment and credentials that all AWS clients share. Module state is enough, because a process runs only one
+ * The deadline and credentials that all AWS clients share. Module state is enough, because a process runs only one
  * command.
  */
-let command: Network & { readonly access: Access } = { env: {}, access: {} }
+let command: Network & { readonly access: Access } = { access: {} }
 
-/** Sets the proxy, the credentials and the deadline for the clients of a command. It makes no request. */
+/** Sets the credentials and the deadline for the clients of a command. It makes no request. */
 export function beginCommand(io: Io, profile: string | undefined): CommandDeadline {
   const deadline = createCommandDeadline(io.signal)
-  const said = new Set<string>()
-  const warn = (warning: string): void => {
-    if (!said.has(warning)) io.err(`${warning}\n`)
-    said.add(warning)
-  }
-  const network = { env: io.env, warn, checkClock: createClockCheck(io), deadline }
+  const network = { checkClock: createClockCheck(io), deadline }
   const credentials = createCredentials(io, profile, connections(network))
   command = { ...network, access: { credentials, ...omitUndefined({ profile }) } }
   return deadline
@@ -58,8 +51,8 @@ export function cliClientConfig(): Access & Connections {
  * Creates the SDK's request handler. Only `https:` requests use the proxy. AWS endpoints use HTTPS, so an `http:`
  * endpoint is taken to be an emulator.
  */
-function connections({ env, warn, checkClock, deadline }: Network): Connections {
-  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env, undefined, warn), deadline?.cutOff)
+function connections({ checkClock, deadline }: Network): Connections {
+  const { requestHandler } = clientSettings(REQUEST_MS, (pool) => new ProxyAgent(pool), deadline?.cutOff)
   for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) checkClock?.(agent)
   return { requestHandler }
 }

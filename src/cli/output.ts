@@ -12,7 +12,8 @@ export type Output = {
  * `onEnd` is called if the stream takes no more output, for either reason.
  */
 export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number }, onEnd?: () => void): Output {
-  const isFile = !(stream instanceof Socket)
+  const { fd } = stream
+  const isFile: boolean = !((stream as object) instanceof Socket)
   let failure: string | undefined
   let written: Promise<unknown> = Promise.resolve()
 
@@ -28,7 +29,7 @@ export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number 
     write: (text) => {
       try {
         // If only a part of the text fits on the disk, Node's stream drops the rest without an error.
-        if (isFile) writeFileSync(stream.fd, text)
+        if (isFile) writeFileSync(fd, text)
         else written = new Promise((resolve) => stream.write(text, resolve)).then(note)
       } catch (error) {
         note(error)

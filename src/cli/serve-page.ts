@@ -1,5 +1,5 @@
-import open from 'open'
 import type { Command } from 'commander'
+import open from 'open'
 import { currentDeadline } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { printReport, printToStderr, type Report, verbatim } from './report.ts'

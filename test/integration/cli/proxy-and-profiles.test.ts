@@ -11,7 +11,7 @@ import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'v
 import { clientSettings } from '../../../src/aws/client-settings.ts'
 import { createCredentials } from '../../../src/cli/credentials.ts'
 import { systemFlagsOf } from '../../../src/cli/find-system.ts'
-import { createProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
+import { ProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { sampleOf } from '../../model/runs.ts'
 import { runCommand } from '../../support/command-line.ts'
@@ -42,9 +42,20 @@ credential_process = cat ${join(folder, 'answer')}
 `,
 )
 
+function setProxyVariables(env: Record<string, string>): void {
+  for (const name of Object.keys(process.env)) if (/_proxy$/i.test(name)) vi.stubEnv(name, undefined)
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+}
+
+/** The ports of this test's servers. The failed command of an earlier test may still retry its requests. */
+const ports = new Set<number>()
+
 async function serve(server: Server): Promise<string> {
   onTestFinished(() => server.close().closeAllConnections())
-  return `127.0.0.1:${await listen(server)}`
+  const port = await listen(server)
+  ports.add(port)
+  onTestFinished(() => void ports.delete(port))
+  return `127.0.0.1:${port}`
 }
 
 const ASSUMED = `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId><SecretAccessKey>s</SecretAccessKey>
@@ -70,13 +81,15 @@ async function startAws(protocol: 'http' | 'https') {
   vi.stubEnv('AWS_CONFIG_FILE', config)
   vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'none'))
   const queues = `${protocol}://${host}/1/q.fifo,${protocol}://${host}/1/d.fifo`
-  const status = (flags: readonly string[], env: Record<string, string>, ask?: (question: string) => Promise<string>) =>
-    runCommand(
-      ['status', '--outbox-table', 'outbox', '--consumer', `c=ledger,${queues}`, ...flags],
-      env,
-      undefined,
-      ask,
-    )
+  const status = (
+    flags: readonly string[],
+    env: Record<string, string>,
+    ask?: (question: string) => Promise<string>,
+  ) => {
+    setProxyVariables(env)
+    const argv = ['status', '--outbox-table', 'outbox', '--consumer', `c=ledger,${queues}`, ...flags]
+    return runCommand(argv, {}, undefined, ask)
+  }
   return { host, signers, status }
 }
 
@@ -85,30 +98,41 @@ async function startProxy(server: Server = createServer()) {
   const tunnels = new Set<string | undefined>()
   server.on('connect', ({ url = '', headers }, socket) => {
     if (headers['proxy-authorization'] !== `Basic ${btoa('ann:p@ss')}`) return socket.end('HTTP/1.1 407 No\r\n\r\n')
-    tunnels.add(url)
-    const target = connect(Number(url.split(':')[1]), '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'))
+    const port = Number(url.split(':')[1])
+    if (ports.has(port)) tunnels.add(url)
+    const target = connect(port, '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'))
     socket
       .on('error', () => {})
       .pipe(target.on('error', () => {}))
       .pipe(socket)
     return socket.on('close', () => target.destroy())
   })
-  return { tunnels, address: `ann:p%40ss@${await serve(server)}` }
+  return {
+    tunnels,
+    address: `${server instanceof https.Server ? 'https' : 'http'}://ann:p%40ss@${await serve(server)}`,
+  }
 }
 
 describe('HTTPS_PROXY', () => {
   it.each(
     sampleOf<[string, string]>([
-      ['has no scheme', ''],
       ['starts with https://', 'https://'],
       ['starts with http://', 'http://'],
     ]),
   )('sends AWS requests through a proxy whose URL %s', async (_, scheme) => {
     const aws = await startAws('https')
     const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
-    await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
+    await aws.status([], { HTTPS_PROXY: proxy.address })
     expect([...proxy.tunnels]).toEqual([aws.host])
     expect(aws.signers.size).toEqual(1)
+  })
+
+  it('needs http:// before a proxy without TLS, and says so', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('http://', '') })
+    expect(code).toBe(2)
+    expect(err).toMatch(/^error: The proxy https:\/\/127.* begin its URL with http:\/\//)
+    expect(aws.signers.size).toBe(0)
   })
 
   it.each([
@@ -133,7 +157,7 @@ describe('HTTPS_PROXY', () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
     expect(code).toEqual(2)
-    expect(err).toEqual(expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/))
+    expect(err).toEqual(expect.stringMatching(/^error: The proxy http:\/\/127[\d.:]+ wants another user name/))
     expect(err).not.toContain('SECRET')
   })
 
@@ -142,20 +166,20 @@ describe('HTTPS_PROXY', () => {
     ['HTTPS_PROXY', 'ann:SECRET@127.0.0.1:99999'],
     ['HTTPS_PROXY', '"http://ann:SECRET@127.0.0.1:9"'],
     ['https_proxy', 'htp://ann:SECRET@127.0.0.1:9'],
-  ])('is bypassed with one warning if %s is %s', async (variable, address) => {
+  ])('is an error if %s is %s', async (variable, address) => {
     const aws = await startAws('https')
-    const direct = await aws.status([], {})
     const { code, out, err } = await aws.status([], { [variable]: address })
-    expect(code).toBe(direct.code)
-    expect(err.match(/The proxy is not used, because \w+/g)).toEqual([`The proxy is not used, because ${variable}`])
+    expect(code).toBe(2)
+    expect(err).toMatch(/^error: HTTPS_PROXY .*is not a valid URL/)
+    expect(aws.signers.size).toBe(0)
     expect(out + err).not.toMatch(/SECRET|ann:/)
-    expect((await aws.status([], { [variable]: address, NO_PROXY: '127.0.0.1' })).err).toBe(direct.err)
+    expect((await aws.status([], { [variable]: address, NO_PROXY: '127.0.0.1' })).err).toBe('')
   })
 
   it('causes no warning if it is valid, or names a SOCKS proxy', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     for (const scheme of ['http', 'socks5h'])
-      expect((await aws.status([], { HTTPS_PROXY: `${scheme}://${proxy.address}` })).err).toBe('')
+      expect((await aws.status([], { HTTPS_PROXY: proxy.address.replace('http', scheme) })).err).toBe('')
   })
 
   it.each(['/', '?', '#'])('does not print credentials that a %s has turned into the host', async (character) => {
@@ -163,22 +187,34 @@ describe('HTTPS_PROXY', () => {
     const [, login = ''] = proxy.address.split('@')
     const { code, err } = await aws.status([], { HTTPS_PROXY: `http://${login}${character}x@127.0.0.1:9` })
     expect(code).toBe(2)
-    expect(err).toMatch(/^error: HTTPS_PROXY is not a valid URL.* Percent-encode/)
+    expect(err).toMatch(/^error: HTTPS_PROXY .*is not a valid URL.* Percent-encode/)
     expect(err).not.toContain(login)
   })
 
   it('does not disable TLS certificate verification', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
-    const agent = createProxyAgent({}, { HTTPS_PROXY: proxy.address })
+    setProxyVariables({ HTTPS_PROXY: proxy.address })
+    const agent = new ProxyAgent({})
     const address = `https://${aws.host.replace('127.0.0.1', 'localhost')}`
     const result = await new Promise((resolve) => https.get(address, { agent }, resolve).on('error', resolve))
     expect(proxy.tunnels.size).toEqual(1)
     expect(Object(result).code).toEqual('ERR_TLS_CERT_ALTNAME_INVALID')
   })
 
+  it.each(['direct', 'tunneled'])('reuses a %s connection', async (way) => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    setProxyVariables(way === 'direct' ? {} : { HTTPS_PROXY: proxy.address })
+    const agent = new ProxyAgent({ keepAlive: true, maxSockets: 1 })
+    onTestFinished(() => agent.destroy())
+    const socketOf = () =>
+      new Promise((resolve) => https.get(`https://${aws.host}`, { agent }, (answer) => resolve(answer.resume().socket)))
+    expect(new Set(await Promise.all([socketOf(), socketOf(), socketOf()])).size).toBe(1)
+  })
+
   it('causes a timeout error if the proxy does not respond', async () => {
     const silent = createServer().on('connect', () => {})
-    const agent = createProxyAgent({}, { HTTPS_PROXY: await serve(silent) }, 50)
+    setProxyVariables({ HTTPS_PROXY: `http://${await serve(silent)}` })
+    const agent = new ProxyAgent({}, 50)
     const error = await new Promise((resolve) => https.get('https://127.0.0.1:9', { agent }).on('error', resolve))
     expect(error).toMatchObject({ code: 'ETIMEDOUT', message: expect.stringContaining('cannot be reached') })
   })
@@ -192,7 +228,8 @@ describe('HTTPS_PROXY', () => {
     ['used', 'sqs.example.org:8443', true],
     ['used', 'ample.org,', true],
   ])('is %s for sqs.example.org:443 if no_proxy is "%s"', (_, no_proxy, isUsed) => {
-    expect(proxyFor('sqs.example.org', 443, { https_proxy: 'proxy.test:3128', no_proxy }) !== undefined).toBe(isUsed)
+    setProxyVariables({ https_proxy: 'http://proxy.test:3128', no_proxy })
+    expect(proxyFor('sqs.example.org', 443) !== undefined).toBe(isUsed)
   })
 })
 
