@@ -18,8 +18,9 @@ import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import { undefinedIfEmpty } from '../ops/unchecked.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
-import type { ApiResponses, ConsoleInfo, DevTools } from './views/api.ts'
+import type { ApiResponses, ConsoleInfo, DevTools, Resolved } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
+import { DEV_SYSTEM_PATH } from './views/dev-system.ts'
 import { notFoundText, readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
@@ -111,6 +112,7 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
   addReads(app, options, runs)
   addVerify(app, options, runs)
   if (dev !== undefined) addActions(app, options.system, dev)
+  if (dev !== undefined) app.get(DEV_SYSTEM_PATH, (c) => c.json(dev.system()))
   app.all('/api/*', (c) => c.json({ error: 'Not found.' }, 404))
 
   for (const [path, type] of Object.entries(FILES))
@@ -207,18 +209,17 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: D
   const act = actionsOf(app)
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
-  act('retry', ({ id }: { readonly id: string }) => retry(id))
+  act('retry', ({ id, handler }: { readonly id: string; readonly handler?: string }) => retry(id, handler))
 
-  act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
-    let overtaken = 0
-    let queuedBehind = 0
-    const onOutcome = (outcome: RedriveOutcome): void => {
-      if (outcome.overtaken !== undefined) overtaken += 1
-      if (outcome.queuedBehind !== undefined) queuedBehind += 1
-    }
-
-    return { ...(await redrive(system, { ...choice, by, onOutcome })), overtaken, queuedBehind }
-  })
-
-  act('discard', (choice: Omit<RedriveOptions, 'by'>) => discard(system, { ...choice, by }))
+  for (const [name, resolve] of Object.entries({ redrive, discard }))
+    act(name, async (choice: Omit<RedriveOptions, 'by'>): Promise<Resolved> => {
+      const outcomes: RedriveOutcome[] = []
+      const summary = await resolve(system, { ...choice, by, onOutcome: (one) => outcomes.push(one) })
+      return {
+        ...summary,
+        ids: [...new Set(outcomes.flatMap(({ id, outcome }) => (outcome === 'kept' ? [] : id)))],
+        overtaken: outcomes.filter(({ overtaken }) => overtaken !== undefined).length,
+        queuedBehind: outcomes.filter(({ queuedBehind }) => queuedBehind !== undefined).length,
+      }
+    })
 }

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
+import { asFlags } from '../ops/command-line.ts'
 import { type ConsoleOptions, createConsoleApp } from './app.ts'
 
 export type RunningConsole = {
@@ -31,10 +32,16 @@ export async function serveConsole(
 
   // Compute the `Host` header that requests must have. Use `URL` for this, because it omits the default port 80, as
   // browsers do.
-  const { host } = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const { port: ownPort } = server.address() as AddressInfo
+  const { host } = new URL(`http://127.0.0.1:${ownPort}`)
+  // Without `--dev`, a command that is pasted into another terminal would go to the user's AWS account.
+  const about = options.dev === undefined ? options.about : { ...options.about, options: asFlags({ dev: ownPort }) }
   const token = randomBytes(24).toString('base64url')
   const closing = new AbortController()
-  server.on('request', getRequestListener(createConsoleApp({ ...options, host, token, closed: closing.signal }).fetch))
+  server.on(
+    'request',
+    getRequestListener(createConsoleApp({ ...options, about, host, token, closed: closing.signal }).fetch),
+  )
 
   return {
     url: (path = '/') => `http://${host}${path}#${token}`,

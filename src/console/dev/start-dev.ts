@@ -181,16 +181,20 @@ function nameOf(file: string, files: readonly string[]): string {
   return naming?.(file) ?? `${ownName(file)}-${files.indexOf(file) + 1}`
 }
 
-function appEnvironment(consumers: readonly DevConsumer[]): Record<string, string> {
+function consumerSpecs(consumers: readonly DevConsumer[]): string {
   const specs = consumers.map(
     ({ resources: { name, ledgerTable, queueUrl, deadLetterQueueUrl } }) =>
       `${name}=${ledgerTable},${queueUrl},${deadLetterQueueUrl}`,
   )
-  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: specs.join(' '), ...THROUGH_TURBOREPO }
+  return specs.join(' ')
+}
+
+function appEnvironment(consumers: readonly DevConsumer[]): Record<string, string> {
+  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: consumerSpecs(consumers), ...THROUGH_TURBOREPO }
 }
 
 function consoleOf(
-  { dynamo, sqs, clock, outboxTable }: LocalAws,
+  { dynamo, sqs, clock, outboxTable, address }: LocalAws,
   router: TypeRouter,
   consumers: readonly DevConsumer[],
 ): Pick<ConsoleOptions, 'system' | 'dev'> {
@@ -207,7 +211,8 @@ function consoleOf(
         router.unhandled().map(({ body, type = '' }) => ({ id: readDeadLetter({ Body: body }).id, type })),
       send: (event) => outbox.transact({ events: [event] }),
       sendNow: (id) => sendNow(checkSystem('dev', system), relay, id),
-      retry: async (id) => void (await Promise.all(consumers.map(({ retry }) => retry(id)))),
+      retry: async (id, handler) => void (await Promise.all(consumers.map(({ retry }) => retry(id, handler)))),
+      system: () => ({ address, consumers: consumerSpecs(consumers) }),
     },
   }
 }

@@ -46,7 +46,6 @@ function headline({ effects, unfinished, writing, more }: EffectTotals): string 
 }
 
 function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTotals }) {
-  const { isDev } = useAbout()
   const { handlers, outbox, unfinished, dead, writing, more } = totals
   const { relayed: _, ...unsent } = outbox
 
@@ -66,12 +65,6 @@ function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTo
         <>
           <p class="note">
             This command discards all unfinished effects. It is a dry run until you add <code class="flag">--yes</code>.
-            {isDev && (
-              <>
-                {' '}
-                Run it in the shell of <code class="flag">dev … -- bash</code>.
-              </>
-            )}
           </p>
           <Command args={commandLine('discard', [id], { related: true, reason: 'sent by mistake' })} />
         </>

@@ -98,18 +98,23 @@ export function StateLabel({ name, text = name }: { readonly name: string; reado
   return <span class={`state ${name}`}>{text}</span>
 }
 
-/** A button that shows the error if its action fails. */
-export function ActionButton({
-  run,
-  children,
-}: {
+type ActionButtonProps = {
   readonly run: () => Promise<unknown>
+  /** With `submit`, Enter in a field of its form presses it. */
+  readonly type?: 'button' | 'submit'
   readonly children: ComponentChildren
-}) {
+}
+
+/** A button that shows the error if its action fails. A double-click runs the action once. */
+export function ActionButton({ run, type = 'button', children }: ActionButtonProps) {
   const failed = useSignal<string | undefined>(undefined)
   const busy = useSignal(false)
 
-  const click = async (): Promise<void> => {
+  const click = async (event: MouseEvent): Promise<void> => {
+    event.preventDefault()
+    // A local action can end between the two clicks, so `busy` is not enough.
+    if (busy.value || event.detail > 1) return
+
     busy.value = true
     failed.value = await run().then(
       () => undefined,
@@ -120,7 +125,7 @@ export function ActionButton({
 
   return (
     <>
-      <button type="button" disabled={busy.value} onClick={click}>
+      <button type={type} disabled={busy.value} onClick={click}>
         {children}
       </button>
       {failed.value !== undefined && <ErrorAlert text={failed.value} />}

@@ -1,42 +1,49 @@
 import { useSignal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
-import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
-import { lettersText } from '../../ops/format.ts'
-import type { Selection } from '../../ops/selection.ts'
+import { lettersText, pluralize } from '../../ops/format.ts'
+import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
+import { Collapsible } from './collapsible.tsx'
+import { ConfirmDialog } from './confirm-dialog.tsx'
 import { ActionButton, Command, useAbout } from './parts.tsx'
 
-type Action = 'redrive' | 'discard'
-/**
- * Which events to discard in addition to dead letters: those that are still being retried (`retrying`), and those that
- * wait behind a dead letter of their group (`parked`).
+/*
+ * The buttons act on exactly what the page shows. So they select by id, and never by an error's text, which other errors
+ * can contain. A confirmation takes only the ids that its dry run has found, so later dead letters stay.
  */
-type DiscardExtras = { readonly retrying?: boolean; readonly parked?: boolean }
-type LetterSelection = Pick<Selection, 'ids'> & { readonly handler?: string; readonly failure?: string }
-type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared' | 'warnings' | 'notes'> & {
-  readonly action: Action
-  readonly also: DiscardExtras
-  readonly overtaken?: number
-  readonly queuedBehind?: number
+
+type Action = 'redrive' | 'discard'
+type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
+type Plan = Resolved & { readonly action: Action; readonly spared: readonly string[] }
+
+type ResolveProps = {
+  readonly select: LetterSelection
+  /** The selected events that were sent again, and may still succeed. Discard takes them only on request. */
+  readonly onTheWay?: readonly string[]
+  /** A value of `--failure` that selects the same dead letters as the ids. It keeps a command short. */
+  readonly failure?: string | undefined
 }
+
+/** A command with more ids does not fit on a few lines. */
+const FEW_IDS = 5
 
 /**
  * Renders the Redrive and Discard buttons, which show a dry run and ask for confirmation. The console is read-only for
  * a deployed system, so there it shows the `redrive` CLI command instead.
  */
-export function ResolveButtons({ select }: { readonly select: LetterSelection }) {
+export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
-  const { ids = [], ...flags } = select
-  if (!isDev) return <Command args={commandLine('redrive', ids, flags)} />
+  if (!isDev) return <RedriveCommand select={select} failure={failure} />
 
-  const dryRun = async (action: Action, also: DiscardExtras = {}): Promise<void> => {
-    plan.value = {
-      ...(await postAction<RedriveSummary>(action, { select, ...also, dryRun: true, reason: 'dry run' })),
-      action,
-      also,
-    }
+  const dryRun = async (action: Action, ids: readonly string[], spared: readonly string[] = []): Promise<void> => {
+    const found = await postAction<Resolved>(action, { select: { ...select, ids }, dryRun: true, reason: 'dry run' })
+    plan.value = { ...found, action, spared }
+  }
+
+  const planDiscard = (): Promise<void> => {
+    const resting = select.ids.filter((id) => !onTheWay.includes(id))
+    return resting.length > 0 ? dryRun('discard', resting, onTheWay) : dryRun('discard', select.ids)
   }
 
   const close = (): void => {
@@ -45,62 +52,61 @@ export function ResolveButtons({ select }: { readonly select: LetterSelection })
 
   return (
     <div class="buttons">
-      <ActionButton run={() => dryRun('redrive')}>Redrive …</ActionButton>{' '}
-      <ActionButton run={() => dryRun('discard')}>Discard …</ActionButton>
-      {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
+      <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>{' '}
+      <ActionButton run={planDiscard}>Discard …</ActionButton>
+      {plan.value && <Confirm plan={plan.value} close={close} dryRun={dryRun} />}
     </div>
+  )
+}
+
+function RedriveCommand({ select: { ids, handler }, failure }: ResolveProps) {
+  const byIds = <Command args={commandLine('redrive', ids, { handler })} />
+  if (ids.length <= FEW_IDS) return byIds
+  if (failure !== undefined) return <Command args={commandLine('redrive', [], { handler, failure })} />
+  return (
+    <Collapsible summary={`The command that redrives these ${pluralize(ids.length, 'event')}`}>{byIds}</Collapsible>
   )
 }
 
 type ConfirmProps = {
   readonly plan: Plan
-  readonly select: Selection
   readonly close: () => void
-  readonly dryRun: (action: Action, also: DiscardExtras) => Promise<void>
+  readonly dryRun: (action: Action, ids: readonly string[]) => Promise<void>
 }
 
-function statesOf(counts: RedriveSummary['counts'] = {}): readonly (readonly [string, string])[] {
-  return Object.entries(counts).flatMap(([handler, states]) =>
-    Object.entries(states).map(([state, events]) => [state, `${events} ${state} in ${handler}`] as const),
-  )
-}
-
-function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
-  const { action, also, planned, counts, spared, warnings = [], notes = [], overtaken = 0, queuedBehind = 0 } = plan
-  const dialog = useRef<HTMLDialogElement>(null)
-  const reason = useRef<HTMLInputElement>(null)
-  useEffect(() => dialog.current?.showModal(), [])
-
+function Confirm({ plan, close, dryRun }: ConfirmProps) {
+  const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
   const letters = lettersText(planned, counts)
-  const confirm = async (): Promise<void> => {
-    const { done, kept } = await postAction<RedriveSummary>(action, {
-      select,
-      ...also,
-      reason: reason.current?.value || undefined,
-    })
-    if (kept > 0 || done === 0) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
+  const states = Object.entries(counts).flatMap(([handler, byState]) =>
+    Object.entries(byState).map(([state, events]) => `${events} ${state} in ${handler}`),
+  )
+
+  const confirm = async (reason: string | undefined): Promise<void> => {
+    if (planned === 0) throw new Error('Nothing is left to do. Close this, and look again.')
+
+    const [handler, ...others] = Object.keys(counts)
+    const select = others.length === 0 ? { ids, handler } : { ids }
+    const { done } = await postAction<Resolved>(action, { select, reason })
+    if (done < planned) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
     close()
   }
 
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
-      <h2 id="question">{action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}</h2>
-      <p>
-        {statesOf(counts)
-          .map(([, text]) => text)
-          .join(', ')}
-      </p>
-      {select.ids === undefined && (
-        <p>More dead letters of this cause are included if they arrive before you confirm.</p>
-      )}
-      {statesOf(spared).map(([state, text]) => (
-        <p key={text}>
-          Left alone: {text}.{' '}
-          <ActionButton run={() => dryRun(action, { ...also, [state === 'parked' ? 'parked' : 'retrying']: true })}>
-            Include
-          </ActionButton>
+    <ConfirmDialog
+      question={action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}
+      action={action === 'redrive' ? 'Redrive' : 'Discard'}
+      needsReason={action === 'discard'}
+      defaultReason={action === 'redrive' ? 'fixed' : ''}
+      confirm={confirm}
+      close={close}
+    >
+      <p>{states.join(', ')}</p>
+      {spared.length > 0 && (
+        <p>
+          Left alone: {pluralize(spared.length, 'redriven event')}, which may still succeed.{' '}
+          <ActionButton run={() => dryRun(action, [...ids, ...spared])}>Include</ActionButton>
         </p>
-      ))}
+      )}
       {notes.map((note) => (
         <p key={note}>{note}</p>
       ))}
@@ -115,15 +121,6 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
       {overtaken > 0 && (
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}
-      <label>
-        Reason <input ref={reason} defaultValue={action === 'redrive' ? 'fixed' : ''} />
-      </label>
-      <div class="buttons">
-        <ActionButton run={confirm}>{action === 'redrive' ? 'Redrive' : 'Discard'}</ActionButton>{' '}
-        <button type="button" onClick={() => dialog.current?.close()}>
-          Cancel
-        </button>
-      </div>
-    </dialog>
+    </ConfirmDialog>
   )
 }

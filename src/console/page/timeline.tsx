@@ -60,7 +60,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
           <DueTime at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
         {isDev && nextAt !== undefined && !planned && (
-          <ActionButton run={() => postAction('retry', { id })}>Retry now</ActionButton>
+          <ActionButton run={() => postAction('retry', { id, handler: name })}>Retry now</ActionButton>
         )}
       </div>
       {cursor !== undefined && (

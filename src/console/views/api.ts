@@ -1,6 +1,7 @@
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import type { NewEvent } from '../../event/event.ts'
 import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { MapConsumer, MapHandler, SystemMap } from '../../ops/map/system-map.ts'
@@ -16,6 +17,7 @@ import type { WithSkippedChecks } from '../../ops/unchecked.ts'
 import type { CommitResult } from '../../transaction/commit.ts'
 import type { RootCause } from './banner-line.ts'
 import type { HandlerResult } from './describe-state.ts'
+import type { DevSystem } from './dev-system.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 export type ConsoleInfo = {
@@ -60,7 +62,15 @@ export type DevTools = {
   /** Sends a scheduled event immediately. `id` is that of its outbox row. */
   readonly sendNow: (id: string) => Promise<void>
   /** Runs a retrying or waiting event immediately, skipping the rest of its delay. */
-  readonly retry: (id: string) => Promise<void>
+  readonly retry: (id: string, handler?: string) => Promise<void>
+  readonly system: () => DevSystem
+}
+
+/** The result of a redrive or discard. `ids` are the events that it took, or would take in a dry run. */
+export type Resolved = RedriveSummary & {
+  readonly ids: readonly string[]
+  readonly overtaken: number
+  readonly queuedBehind: number
 }
 
 /** `unhandled`: under `dev`, no handler takes the event's type. `not read`: the console has saved that request. */

@@ -25,10 +25,11 @@ export async function scanHandlerStates(ledger: LedgerTable): Promise<readonly H
   return Promise.all(rows.map((row) => withPages(ledger, row)))
 }
 
-/** Makes an event's next attempts due now. Returns false if no handler is waiting for one. */
-export async function endRetryDelays(ledger: LedgerTable, id: string): Promise<boolean> {
+/** Makes an event's next attempts due now, in one handler or in all. Returns false if no handler is waiting for one. */
+export async function endRetryDelays(ledger: LedgerTable, id: string, handler?: string): Promise<boolean> {
   const { ledgerEntries } = await readEvent(ledger, id)
-  return (await Promise.all(ledgerEntries.map((entry) => makeDue(ledger, entry)))).includes(true)
+  const chosen = ledgerEntries.filter(({ name }) => name === (handler ?? name))
+  return (await Promise.all(chosen.map((entry) => makeDue(ledger, entry)))).includes(true)
 }
 
 /**

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
@@ -150,4 +150,27 @@ export async function savedEnv({ says }: Command, folder: string) {
   await says('node has ended')
   const env = JSON.parse(await readFile(join(folder, 'env.json'), 'utf8'))
   return { ...env, AWS_ENDPOINT_URL: env.AWS_ENDPOINT_URL_SQS }
+}
+
+/** Runs `dev` for a consumer `shop` in shop.js, and opens its overview. `handlers` is the code inside their list. */
+export async function openShop(page: Page, folder: string, handlers: string, before = '') {
+  const save = (code: string, top = ''): Promise<void> =>
+    writeFile(
+      join(folder, 'shop.js'),
+      `import { createConsumer, on, permanentError } from 'dynamodb-outbox/consumer'\n${top}\nexport const handler = createConsumer({ name: 'shop', handlers: [${code}] })\n`,
+    )
+  await save(handlers, before)
+  const dev = await start(['dev', 'shop.js'], folder)
+  await page.goto(dev.url)
+
+  /** Writes an event without the form, so that the page can stay where it is. */
+  const write = async (event: object): Promise<string> => {
+    const { origin, hash } = new URL(dev.url)
+    const body = JSON.stringify({ source: 'shop', type: 'order.placed', data: {}, ...event })
+    const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+    const answer = await (await fetch(`${origin}/api/send`, { method: 'POST', headers, body })).json()
+    return Object(answer).events?.[0].id ?? assert.fail(JSON.stringify(answer))
+  }
+  const visit = (path: string): Promise<unknown> => page.goto(new URL(path, dev.url).href)
+  return { ...dev, save, write, visit, [Symbol.asyncDispose]: () => stop(dev) }
 }

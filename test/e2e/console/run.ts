@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { hideTab, leadToLog, repairMapping } from './banner.ts'
+import { copyOneCard, pasteCommand, takeOneCard, useFormsOnce } from './exact-actions.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
 import { followEveryLink } from './large-table.ts'
@@ -53,6 +54,10 @@ const SCENES = [
   repairMapping,
   hideTab,
   leadToLog,
+  takeOneCard,
+  copyOneCard,
+  useFormsOnce,
+  pasteCommand,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

@@ -24,6 +24,7 @@ beforeAll(async () => {
     runs: () => [],
     files: () => [],
     unhandled: () => [],
+    system: () => expect.unreachable(),
     send: async (event: typeof EVENT) => void (await outbox.transact({ events: [event] })),
     retry: async () => {},
   }

@@ -27,7 +27,14 @@ it('`dev` offers no command for logs on AWS after a crash', async () => {
   const [id] = await shop.order(['a'])
   shop.skip(2 * MINUTE)
   const unused = () => Promise.reject(new Error('not used'))
-  const dev = { files: () => [], runs: () => [], unhandled: () => [], send: unused, sendNow: unused, retry: unused }
+  const dev = {
+    files: () => [],
+    runs: () => [],
+    unhandled: () => [],
+    send: unused,
+    sendNow: unused,
+    retry: unused,
+  } as never
 
   expect((await detailsOf(shop, { id }))?.logCommands).toHaveLength(1)
   expect(await detailsOf(shop, { id }, dev)).toMatchObject({ notes: [], logCommands: [] })

@@ -39,7 +39,7 @@ const { system } = shop
 const id = await shop.write({ source: 'campaigns', type: 'campaign.started', data: { subject: 'Tea' } })
 await shop.run(MINUTE)
 
-const dev: DevTools = { files: () => [], runs: () => [], unhandled: () => [], send: fail, sendNow: fail, retry: fail }
+const dev = { files: () => [], runs: () => [], unhandled: () => [] } as unknown as DevTools
 const counts = (details: EventDetails | undefined) =>
   details?.summary?.kinds.map(({ count, type, stateName }) => `${count} ${type} ${stateName}`)
 const told = (details: EventDetails | undefined) => details?.timeline.map(({ type, depth }) => `${depth} ${type}`)

@@ -1,8 +1,11 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import type { DeadGroup } from '../../../ops/dead-letters/list-dead-letters.ts'
+import { matchesFailure } from '../../../ops/failure-filter.ts'
+import { failureKind } from '../../../ops/failure-kind.ts'
 import { pluralize } from '../../../ops/format.ts'
 import { stateNameInListing } from '../../../ops/state-names.ts'
+import type { DeadItem } from '../../../ops/stored-messages/dead-item.ts'
 import { useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import {
@@ -56,7 +59,8 @@ function DeadLetters() {
             <KindOfFailure
               key={`${group.handler} ${group.failure}`}
               group={group}
-              reason={items?.find(({ id, handler }) => id === group.example && handler === group.handler)?.reason}
+              items={items ?? []}
+              isWholeList={(after ?? next ?? unchecked) === undefined && hidden === 0}
             />
           ))
         }
@@ -101,12 +105,20 @@ function DeadLetters() {
   )
 }
 
-/**
- * Shows the dead letters that share a kind of failure. `reason` is the first event's full error message, whereas
- * `group.failure` has ids and numbers removed.
- */
-function KindOfFailure({ group, reason }: { readonly group: DeadGroup; readonly reason: string | undefined }) {
+type KindProps = { readonly group: DeadGroup; readonly items: readonly DeadItem[]; readonly isWholeList: boolean }
+
+/** Shows those of the `items` that share a kind of failure. `group.failure` has ids and numbers removed. */
+function KindOfFailure({ group, items, isWholeList }: KindProps) {
   const { handler, failure, firstSince, lastSince, example } = group
+  const ofHandler = items.filter((item) => item.handler === handler)
+  const own = ofHandler.filter((item) => stateNameInListing(item) !== 'parked' && failureKind(item.reason) === failure)
+  const reason = own.find(({ id }) => id === example)?.reason
+  const onTheWay = own.filter((item) => !['dead', 'unknown'].includes(stateNameInListing(item)))
+  const isExactFilter =
+    isWholeList &&
+    failure !== '' &&
+    ofHandler.filter((item) => matchesFailure(item.reason, failure)).length === own.length
+
   return (
     <section>
       <h2>
@@ -118,7 +130,11 @@ function KindOfFailure({ group, reason }: { readonly group: DeadGroup; readonly 
         {group.count > 1 && reason !== failure && 'The other errors differ at most in ids, numbers and names. '}
         <a href={eventAddress(example)}>Show the first event</a>
       </p>
-      <ResolveButtons select={{ handler, ...(failure === '' ? {} : { failure }) }} />
+      <ResolveButtons
+        select={{ handler, ids: own.map(({ id }) => id) }}
+        onTheWay={onTheWay.map(({ id }) => id)}
+        failure={isExactFilter ? failure : undefined}
+      />
     </section>
   )
 }

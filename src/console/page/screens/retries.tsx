@@ -170,7 +170,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
               <>
                 <DueTime at={nextAt} />{' '}
                 {isDev && !isPlanned && !turn && (
-                  <ActionButton run={() => postAction('retry', { id })}>Retry now</ActionButton>
+                  <ActionButton run={() => postAction('retry', { id, handler })}>Retry now</ActionButton>
                 )}
               </>
             ),

@@ -1,5 +1,4 @@
 import { useSignal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
 import { commandLine } from '../../../ops/command-line.ts'
 import {
   deliveriesText,
@@ -12,6 +11,7 @@ import {
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import { postAction } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
+import { ConfirmDialog } from '../confirm-dialog.tsx'
 import { ActionButton, Command, useAbout } from '../parts.tsx'
 
 type Action = 'repair' | 'accept'
@@ -80,25 +80,40 @@ type ConfirmProps = {
   readonly close: () => Promise<void>
 }
 
-function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps) {
-  const dialog = useRef<HTMLDialogElement>(null)
-  const reason = useRef<HTMLInputElement>(null)
-  useEffect(() => dialog.current?.showModal(), [])
+const countOf = ({ planned, unaccounted }: VerifyResult): number =>
+  planned ? planned.repaired + (planned.resent ?? 0) : unaccounted
 
-  const confirm = async (): Promise<void> => {
-    if (reason.current?.reportValidity() !== true) return
-    await postAction(action, { afterSeconds, reason: reason.current.value || undefined })
+function Confirm({ plan, afterSeconds, close }: ConfirmProps) {
+  const { action } = plan
+  const shown = useSignal(plan.found)
+  const found = shown.value
+
+  const confirm = async (reason: string | undefined): Promise<void> => {
+    // `verify` takes no list of events, so make sure that it still finds no others than those in the dialog.
+    const now = await postAction<VerifyResult>(action, { afterSeconds, dryRun: true })
+    const known = new Set(found.events.map(({ id }) => id))
+    if (countOf(now) > countOf(found) || now.events.some(({ id }) => !known.has(id))) {
+      shown.value = now
+      throw new Error('More has been found since this dialog opened. Nothing was done. Read it, and confirm again.')
+    }
+
+    await postAction(action, { afterSeconds, reason })
     await close()
   }
 
   const owing = found.events.flatMap(({ consumer, handlers }) => (handlers.length === 0 ? [consumer] : handlers))
   const counts = Array.from(Map.groupBy(owing, String), ([name, { length }]) => `${length} in ${name}`)
   const { planned, warnings = [] } = found
-  const what = deliveriesText(planned ? planned.repaired + (planned.resent ?? 0) : found.unaccounted)
+  const what = deliveriesText(countOf(found))
 
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
-      <h2 id="question">{action === 'repair' ? `Send ${what} again?` : `Stop reporting ${what}?`}</h2>
+    <ConfirmDialog
+      question={action === 'repair' ? `Send ${what} again?` : `Stop reporting ${what}?`}
+      action={action === 'repair' ? 'Repair' : 'Accept'}
+      needsReason={action === 'accept'}
+      confirm={confirm}
+      close={close}
+    >
       <p>
         {counts.join(', ')}
         {found.unaccounted > found.events.length && ', and more'}
@@ -113,16 +128,7 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
       ) : (
         <p>Nothing is sent. An event that is still in its queue runs as usual.</p>
       )}
-      <label>
-        Reason <input ref={reason} required={action === 'accept'} />
-      </label>
-      <div class="buttons">
-        <ActionButton run={confirm}>{action === 'repair' ? 'Repair' : 'Accept'}</ActionButton>{' '}
-        <button type="button" onClick={() => dialog.current?.close()}>
-          Cancel
-        </button>
-      </div>
-    </dialog>
+    </ConfirmDialog>
   )
 }
 

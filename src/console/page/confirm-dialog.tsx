@@ -1,0 +1,61 @@
+import type { ComponentChildren } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
+import { ActionButton } from './parts.tsx'
+
+type ConfirmDialogProps = {
+  readonly question: string
+  /** The label of the button that confirms. */
+  readonly action: string
+  readonly needsReason: boolean
+  readonly defaultReason?: string
+  /** If it rejects, the dialog shows the error. */
+  readonly confirm: (reason: string | undefined) => Promise<void>
+  readonly close: () => void
+  readonly children: ComponentChildren
+}
+
+/** Asks for a reason and a confirmation. Enter confirms. */
+export function ConfirmDialog(props: ConfirmDialogProps) {
+  const { question, action, needsReason, defaultReason = '', confirm, close, children } = props
+  const dialog = useRef<HTMLDialogElement>(null)
+  const reason = useRef<HTMLInputElement>(null)
+  useEffect(() => {
+    dialog.current?.showModal()
+    reason.current?.focus()
+  }, [])
+
+  const submit = async (): Promise<void> => {
+    if (reason.current?.reportValidity()) await confirm(reason.current.value.trim() || undefined)
+  }
+
+  // The Enter key that has opened the dialog may still be down.
+  const ignoreHeldEnter = (event: KeyboardEvent): void => {
+    if (event.repeat && event.key === 'Enter') event.preventDefault()
+  }
+
+  return (
+    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+      <h2 id="question">{question}</h2>
+      {children}
+      <form onKeyDown={ignoreHeldEnter}>
+        <label>
+          Reason {needsReason && <small>(required)</small>}{' '}
+          <input
+            ref={reason}
+            required={needsReason}
+            pattern={needsReason ? '.*\\S.*' : '.*'}
+            defaultValue={defaultReason}
+          />
+        </label>
+        <div class="buttons">
+          <ActionButton type="submit" run={submit}>
+            {action}
+          </ActionButton>{' '}
+          <button type="button" onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+        </div>
+      </form>
+    </dialog>
+  )
+}

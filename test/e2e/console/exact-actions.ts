@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { on, permanentError } from '../../../src/consumer/index.ts'
+import { serveShop } from './deployed.ts'
+import { examine, open, openShop, press, ROOT, say, shows, stop } from './kit.ts'
+
+const FAILS = `on('order.placed', 'ship', ({ data }) => { throw permanentError(data) })`
+/** The first text is a part of the others. */
+const ERRORS = ['not found', 'not found in stock', 'not found at this address']
+
+const card = (page: Page, error: string) =>
+  page.locator('section', { has: page.locator('.failure', { hasText: new RegExp(`${error}$`) }) })
+
+export async function takeOneCard(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, FAILS)
+  for (const data of ERRORS) await shop.write({ key: data, data })
+  await open(page, 'Dead letters 3')
+
+  await card(page, 'not found').getByRole('button', { name: 'Redrive …' }).click()
+  assert.equal(await page.locator('#question').textContent(), 'Send 1 dead letter again?')
+  await press(page, 'Cancel')
+
+  await card(page, 'not found').getByRole('button', { name: 'Discard …' }).click()
+  assert.equal(await page.locator('#question').textContent(), 'Give up 1 dead letter?')
+  await shop.write({ key: 'late', data: 'not found' })
+  await page.locator('td', { hasText: 'late' }).waitFor()
+  await page.getByLabel('Reason').fill('test data')
+  await press(page, 'Discard')
+
+  await page.getByRole('cell', { name: 'not found', exact: true }).waitFor({ state: 'detached' })
+  const keys = await page.locator('td[data-head=Key]').allTextContents()
+  assert.deepEqual(keys.sort(), ['late', 'not found at this address', 'not found in stock'])
+  say("a card's buttons take only the events that it showed")
+}
+
+export async function copyOneCard(page: Page): Promise<void> {
+  const fail = on('order.placed', 'ship', ({ data }) => Promise.reject(permanentError(String(data))))
+  await using shop = await serveShop(undefined, { handlers: [fail] })
+  const ids: string[] = []
+  for (const data of ERRORS.flatMap((error) => Array<string>(6).fill(error))) ids.push(await shop.world.write({ data }))
+  await shop.world.run()
+
+  await page.goto(shop.url('/dead-letters'))
+  await card(page, 'not found').getByText('The command that redrives these 6 events').click()
+  const words = (await card(page, 'not found').locator('code').textContent())?.split(' ') ?? []
+  assert.deepEqual(words.slice(3, -2).sort(), ids.slice(0, 6).sort())
+  assert.match((await card(page, 'in stock').locator('code').textContent()) ?? '', /--failure '.*not found in stock'$/)
+  say("a card's command takes only that card's events")
+}
+
+export async function useFormsOnce(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, FAILS)
+  await shows(page, 'takes order.placed')
+  await page.locator('.send [name=source]').fill('shop')
+  await page.locator('.send [name=type]').fill('order.placed')
+  await page.locator('.send [name=data]').fill('"no stock"')
+
+  // The first click's request has ended before the second click comes.
+  await page.getByRole('button', { name: 'Send' }).click()
+  await shows(page, 'Sent.')
+  await page.mouse.down({ clickCount: 2 })
+  await page.mouse.up({ clickCount: 2 })
+  await shop.write({ key: 'last', data: 'other' })
+  await page.getByRole('row', { name: 'last' }).locator('.dead').waitFor()
+  assert.equal(await page.locator('tbody tr').count(), 2)
+
+  await open(page, 'Dead letters 2')
+  await card(page, 'no stock').getByRole('button', { name: 'Discard …' }).click()
+  await shows(page, 'Reason (required)')
+  await examine(page, 'discard')
+  await page.getByLabel('Reason').press('Enter')
+  await page.locator('dialog input:invalid').waitFor()
+  await page.getByLabel('Reason').fill('test data')
+  await page.getByLabel('Reason').press('Enter')
+  await open(page, 'Dead letters 1')
+  say('a double-click sends one event, Enter confirms, and a required reason is marked')
+}
+
+/** Runs the command in a shell that knows nothing of `dev`. Its "AWS" is a closed port on this machine. */
+function paste(line: string, cwd: string): Promise<{ readonly code: unknown; readonly said: string }> {
+  const [, , ...args] = line.split(' ')
+  return new Promise((resolve) =>
+    execFile(process.execPath, [join(ROOT, 'dist/cli.mjs'), ...args], { cwd }, (error, out, err) =>
+      resolve({ code: error?.code ?? 0, said: out + err }),
+    ),
+  )
+}
+
+export async function pasteCommand(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => {})`)
+  await shows(page, 'takes order.placed')
+  const { port } = new URL(shop.url)
+  const paused = await paste(`npx dynamodb-outbox pause shop/ship --dev ${port} --yes`, folder)
+  assert.equal(paused.code, 0, paused.said)
+
+  await open(page, 'Retries')
+  const line = (await page.locator('.command code').textContent()) ?? ''
+  assert.equal(line, `npx dynamodb-outbox resume shop/ship --dev ${port}`)
+  assert.match((await paste(`npx dynamodb-outbox status --dev ${port}`, folder)).said, /resume shop\/ship --dev \d+\n/)
+  assert.equal((await paste(`${line} --yes`, folder)).code, 0)
+  await page.locator('.command').waitFor({ state: 'detached' })
+
+  await stop(shop)
+  const late = await paste(`${line} --yes`, folder)
+  assert.deepEqual([late.code, late.said.split('.')[0]], [2, `error: No \`dev\` is running on port ${port}`])
+  say('a command of the page reaches the local system from any shell, or fails')
+}
