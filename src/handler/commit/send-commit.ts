@@ -18,10 +18,10 @@ type Undecided = { readonly outcome: CommitOutcome; readonly limit: number }
 export function createCommitSender(
   { ledger, outbox, clock }: AttemptDependencies,
   attempt: Attempt,
-  timeLimit: TimeLimit | undefined,
+  timeLimit: TimeLimit,
 ): (request: CommitRequest) => Promise<CommitOutcome> {
   const { claim, time } = attempt
-  const deadline = timeLimit?.end ?? time.deadline
+  const deadline = timeLimit.end
   const resendUntil = claim.status === 'alone' ? time.deadline - NO_RESEND_MS : Number.POSITIVE_INFINITY
   let undecided: Undecided | undefined
 

@@ -240,12 +240,13 @@ describe('a running handler', () => {
       expect(answered).toEqual(false)
       expect(runs).toEqual([1])
       gate.resolve()
-      expect(await first).toMatchObject({ kept: 0 })
+      // It has read its signal and returned after the abort, so it runs again, but only now.
+      expect(await first).toMatchObject({ kept: 1 })
       await kit.drain()
-      expect(runs).toEqual([1])
+      expect(runs).toEqual([1, 1])
       expect(kit.deadLetters()).toEqual([])
       expect(kit.left()).toEqual(0)
-      expect(kit.row({ n: 1 }, 'reserve')).toMatchObject({ status: 'done', attempts: 0 })
+      expect(kit.row({ n: 1 }, 'reserve')).toMatchObject({ status: 'done', attempts: 1 })
     },
   )
 })

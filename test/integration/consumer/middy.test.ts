@@ -142,7 +142,7 @@ describe("a consumer under middy's early timeout", () => {
 
   it('aborts the running handler instead of exiting when outside Lambda', async () => {
     const { steps, kept, lines } = await timeOut()
-    expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 1 })
+    expect({ steps, kept }).toEqual({ steps: ['handle 1', 'answer'], kept: 2 })
     expect(lines[0]).toMatchObject({ level: 'error', message: expect.stringContaining('timeoutEarlyInMillis: 0') })
   })
 

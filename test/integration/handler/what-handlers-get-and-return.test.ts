@@ -68,13 +68,28 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('no address') })
   })
 
+  it.each<[title: string, result: unknown, reason: string]>([
+    ['an Error', new RangeError('no address'), 'RangeError: no address'],
+    ['a Response with status 503', new Response('', { status: 503 }), 'status 503'],
+    ['a Response with status 400 in an array', [new Response(''), [new Response('', { status: 400 })]], 'status 400'],
+    ['a settled Response with status 429', [{ status: 'fulfilled', value: new Response('', { status: 429 }) }], '429'],
+  ])('fails the attempt if it returns %s', async (_, result, reason) => {
+    const results = [result]
+    const kit = await consume(optionsOf(() => results.pop()))
+    expect(kit.row(EVENT, 'h')).toMatchObject({
+      status: 'failed',
+      attempts: 1,
+      failure: expect.stringContaining(reason),
+    })
+    await kit.drain()
+    expect(kit.row(EVENT, 'h')?.status).toBe('done')
+  })
+
   it.each<[title: string, result: unknown]>([
-    ['an Error', new Error('SECRET')],
     ['`{ ok: false }`', { ok: false }],
     ['`{ success: false }`', { success: false }],
     ['a `Failure` of the Effect library', { [Symbol.for('effect/Effect')]: {}, _tag: 'Failure' }],
     ['`{ data: null, error }`', { data: null, error: { message: 'SECRET' } }],
-    ['a fetch Response with status 503', new Response('', { status: 503 })],
     ['`{ statusCode: 500 }`', { statusCode: 500 }],
     ['a response with `batchItemFailures`', { batchItemFailures: [{}] }],
     ['an AWS response with `Failed` entries', { Failed: [{}] }],
@@ -89,11 +104,10 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
     ['a generator', (function* () {})()],
     ['the `retryLater` function without calling it', retryLater],
     ['the `retryLater` function of another copy of the package', { retryLater() {} }.retryLater],
-  ])('succeeds with a warning if it returns %s', async (_, result) => {
+  ])('dead-letters the event at once if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
-    expect(kit.row(EVENT, 'h')?.status).toEqual('done')
-    expect(kit.lines).toMatchObject([{ level: 'warn', message: WARNING }])
-    expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 1, failure: WARNING })
+    expect(JSON.stringify([kit.lines, kit.row(EVENT, 'h')])).not.toContain('SECRET')
   })
 
   it.each<[title: string, result: unknown]>([
@@ -101,10 +115,9 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
     ['an array of Observables', [{ subscribe() {}, pipe() {} }]],
     ['an Effect that is marked by a symbol', { [Symbol.for('effect/Effect')]: {} }],
     ['an Effect that is marked by a string key', { '~effect/Effect': {} }],
-  ])('succeeds with a warning about work that never ran if it returns %s', async (_, result) => {
+  ])('dead-letters the event at once, because its work never ran, if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
-    expect(kit.row(EVENT, 'h')?.status).toBe('done')
-    expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('lastValueFrom') }])
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('lastValueFrom') })
   })
 
   it('causes no warning if it returns an ordinary value', async () => {
@@ -116,6 +129,8 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
       0,
       'failed',
       new Response(''),
+      new Response('', { status: 302 }),
+      [{ status: 'fulfilled', value: new Response('') }],
       empty,
       { status: 'rejected' },
       [1, 2],
@@ -125,6 +140,39 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
       () => {},
     ])
       expect((await consume(optionsOf(() => result))).lines).toEqual([])
+  })
+})
+
+describe.each<[string, unknown]>([
+  ['an Error', new Error('late')],
+  ['a Response with status 503', new Response('', { status: 503 })],
+  ['`{ error }`', { error: 'late' }],
+])('a handler that returns %s', (_, result) => {
+  const commitsFirst = on('order.placed', 'h', (_, ctx) => ctx.commit([]).then(() => result))
+
+  it('has finished its event if it has committed', async () => {
+    const kit = await consume({ handlers: [commitsFirst] })
+    expect(kit.row(EVENT, 'h')?.status).toBe('done')
+    expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('after ctx.commit') }])
+  })
+
+  it("fails in the test kit's `runHandler`, unless it has committed", async () => {
+    await using aws = await startLocalAws()
+    await expect(
+      aws.runHandler(
+        on('t', 'h', () => result),
+        { data: 1 },
+      ),
+    ).rejects.toThrow(/late|handler returned/)
+    expect(await aws.runHandler(commitsFirst, { data: 1 })).toMatchObject({ items: [] })
+  })
+
+  it('ends as a dead letter in a worker', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ data: 'a' })
+    const worker = kit.start([on('order.placed', 'h', () => result, { maxAttempts: 2 })])
+    await kit.until(() => kit.isDead('a'))
+    await worker.stop()
   })
 })
 
