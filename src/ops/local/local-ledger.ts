@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { runningVersionOf } from '../../handler/define/manifest.ts'
@@ -44,5 +45,6 @@ export async function storeManifest(
   const running = runningVersionOf(outline)
   const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
   // The running consumer writes the same manifest, but adds its rate limits. Writing it again would erase those.
-  if (latest?.version !== running.version) await createLedger(ledger).noteManifest?.({ ...running, queueUrl })
+  const isSame = latest?.version === running.version && isDeepStrictEqual(latest.handlers, running.outline.handlers)
+  if (!isSame) await createLedger(ledger).noteManifest({ ...running, queueUrl })
 }

@@ -83,6 +83,7 @@ it("the `template` command generates CloudFormation resources and routes for eac
     name: 'shipping',
     handlers: ['shipping/ship'],
     takes: { 'shipping/ship': [expect.any(String)] },
+    replayable: [],
     emits: { 'shipping/ship': ['order.shipped'] },
   })
   expect(gapsIn([err])).toEqual([])
