@@ -6,11 +6,19 @@ import { readTextFile } from './text-file.ts'
 /** `${NAME}`, `$(command)` or `$NAME`, which a shell or dotenv-expand would replace. */
 const REFERENCE = /(?<!\\)\$(\{\w.*\}|\(.+\)|[A-Z_][A-Z\d_]+\b)/
 
+type LoadedEnv = {
+  /** They never contain a value. */
+  readonly warnings: readonly string[]
+  /** The file of each variable that was added. */
+  readonly origins: ReadonlyMap<string, string>
+}
+
 /**
  * Adds the variables of these files to `env`. As with Node's `--env-file`, a variable that is already set is kept, and a
- * later file overrides an earlier one. Returns warnings, which never contain a value.
+ * later file overrides an earlier one.
  */
-export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): readonly string[] {
+export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): LoadedEnv {
+  const origins = new Map<string, string>()
   const warnings: string[] = []
   for (const file of files.toReversed()) {
     if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
@@ -19,6 +27,7 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
     const variables = parse(readTextFile(file))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))
+    for (const [name] of added) origins.set(name, file)
 
     const unexpanded = added.filter(([, value]) => REFERENCE.test(value)).map(([name]) => name)
     if (unexpanded.length > 0)
@@ -27,5 +36,5 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
       )
   }
 
-  return warnings
+  return { warnings, origins }
 }

@@ -3,6 +3,7 @@ import { basename, dirname, extname, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { errorName } from '../../base/errors.ts'
 import type { AppTable, AppTables } from '../../testing/dynamodb/app-tables.ts'
+import { refuseAwsEndpoint } from '../../testing/dynamodb/check-endpoint.ts'
 import { createCommand } from '../command.ts'
 import { loadEnvFiles } from '../env-files.ts'
 import { explainError } from '../explain-error.ts'
@@ -55,13 +56,19 @@ export function devCommand(io: Io): Command {
 
     // Load the env files before `startDev`, which replaces the AWS credentials, profile and endpoints with local ones.
     // That way, an env file cannot point the handlers at a real AWS account.
-    for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
+    const { warnings, origins } = loadEnvFiles(options.envFile ?? [], process.env)
+    for (const warning of warnings) io.err(`warning: ${warning}\n`)
+
+    const endpoint = process.env['DYNAMODB_ENDPOINT']
+    const setting = `DYNAMODB_ENDPOINT from ${origins.get('DYNAMODB_ENDPOINT') ?? 'your shell'}`
+    if (endpoint) refuseAwsEndpoint(setting, endpoint)
 
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(rethrowPortError).catch(refuseExistingTable)
 
     printToStderr(io, REDIRECTED)
-    const remark = process.env['DYNAMODB_ENDPOINT'] ? undefined : `dev: DynamoDB runs at ${running.dynamoEndpoint}`
+    // An origin has no user name or password.
+    const remark = `dev: DynamoDB runs at ${new URL(running.dynamoEndpoint).origin}${endpoint ? ` (${setting})` : ''}`
     return untilInterrupted(running, { io, options, path: '/', remark })
   })
     .usage('[options] <file...> [-- command...]')

@@ -4,6 +4,7 @@ import { createServer, type Server } from 'node:net'
 import { dirname, join } from 'node:path'
 import { OutboxError } from '../../base/errors.ts'
 import { httpRequest } from '../http-request.ts'
+import { refuseAwsEndpoint } from './check-endpoint.ts'
 
 export type Engine = {
   readonly endpoint: string
@@ -34,9 +35,12 @@ process.stdin.on('close', () => process.exit()).resume()
 
 /**
  * Starts the in-memory DynamoDB emulator dynoxide on a free port of 127.0.0.1. If `endpoint` is set, uses the server
- * there instead. Throws `ENGINE_MISSING` if the emulator is not installed, or if the endpoint does not respond.
+ * there instead. Throws `ENGINE_MISSING` if the emulator is not installed, or if the endpoint does not respond, and
+ * `INVALID_SETTING` for an endpoint of AWS.
  */
-export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT): Promise<Engine> {
+export async function startDynamoEngine(given?: string): Promise<Engine> {
+  const endpoint = given ?? process.env.DYNAMODB_ENDPOINT
+  if (endpoint) refuseAwsEndpoint(given === undefined ? 'DYNAMODB_ENDPOINT' : 'dynamoEndpoint', endpoint)
   if (endpoint) return externalEngine(endpoint)
 
   const binary = findEngine()

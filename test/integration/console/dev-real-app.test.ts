@@ -104,10 +104,12 @@ it.each([
 })
 
 /** Starts `dev`, and waits for the console's URL. */
-async function startPlain(DYNAMODB_ENDPOINT: string) {
+async function startPlain(DYNAMODB_ENDPOINT: string | undefined, envFile = '') {
   const argv = [source('cli/bin.ts'), 'dev', source('base/pool.ts'), '--port', '0', '--table', 'shop=pk']
   const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
-  const dev = spawn(process.execPath, argv, { cwd, env: { ...process.env, DYNAMODB_ENDPOINT } })
+  await writeFile(join(cwd, '.env'), envFile)
+  const env = { ...process.env, DYNAMODB_ENDPOINT }
+  const dev = spawn(process.execPath, [...argv, '--env-file', './.env'], { cwd, env })
   const closed = once(dev, 'close')
   const stop = async () => void (dev.kill() && (await closed))
   onTestFinished(stop)
@@ -126,12 +128,14 @@ it('`dev` prints the endpoint of its database, which takes any credentials and R
   expect((await client.send(new ListTablesCommand())).TableNames).toContain('shop')
 })
 
-it('`dev` does not print an endpoint that the user has supplied', async () => {
+it.each(['your shell', './.env'])('`dev` prints an endpoint from %s, and where it came from', async (origin) => {
   const engine = await startDynamoEngine('')
   onTestFinished(engine.stop)
-  const { said, stop } = await startPlain(engine.endpoint)
+  const { said, stop } = await (origin === 'your shell'
+    ? startPlain(engine.endpoint, 'DYNAMODB_ENDPOINT=http://127.0.0.1:9')
+    : startPlain(undefined, `DYNAMODB_ENDPOINT=${engine.endpoint}`))
   await stop()
-  expect(said.err).not.toContain(engine.endpoint)
+  expect(said.err).toContain(`dev: DynamoDB runs at ${engine.endpoint} (DYNAMODB_ENDPOINT from ${origin})\n`)
 })
 
 it.each([

@@ -9,7 +9,7 @@ function load(contents: readonly (string | Buffer)[], env: NodeJS.ProcessEnv = {
     writeFileSync(join(folder, `${n}.env`), content)
     return join(folder, `${n}.env`)
   })
-  return { warnings: loadEnvFiles(files, env), env }
+  return { warnings: loadEnvFiles(files, env).warnings, env }
 }
 
 const [BOM, FIRST, SECOND] = ['\uFEFF', 'CITY="Köln €"\r\n', 'STAGE=dev\r\n']
