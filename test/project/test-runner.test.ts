@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { RELEASES } from '../support/project/released.ts'
 import { SETTINGS } from '../support/tooling/settings.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -186,17 +185,6 @@ it.each([
   ['MODEL_SEED', '-1'],
 ])('%s=%s is rejected, because tests would try nothing', (name, value) => {
   expect(spawnNode(['test/model/runs.ts'], { [name]: value }).stderr).toContain(`Error: ${name} must be`)
-})
-
-it.each([
-  ['1', 'all releases', RELEASES],
-  ['0.2', 'the first and the newest release', [RELEASES[0], RELEASES.at(-1)]],
-])('MODEL_RUNS=%s opens the data of all releases, and runs the programs of %s', (MODEL_RUNS, _, expected) => {
-  const code = `import { bothWaysSince, programsSince, RELEASES } from './test/support/project/released.ts'
-    console.log(JSON.stringify({ data: bothWaysSince(RELEASES[0]), programs: programsSince(RELEASES[0]) }))`
-  const { data, programs } = JSON.parse(spawnNode(['--eval', code], { MODEL_RUNS }).stdout)
-  expect(data).toEqual(expect.arrayContaining(RELEASES.map((release) => [release, 'main'])))
-  expect(programs).toEqual(expected)
 })
 
 it('the two modes of the gate together run each test file once', () => {

@@ -50,7 +50,7 @@ export async function deployNestedRoutes(folder: string, deploy: (folder: string
   const [first, second] = [join(folder, 'routes'), join(folder, 'consumer')]
   await createBucket()
   await prepare(first)
-  await follow('docs/guides/without-cdk.md#send-to-your-own-queues-topics-and-buses', first, await releasedCli('0.8.0'))
+  await follow('docs/guides/without-cdk.md#send-to-your-own-queues-topics-and-buses', first, await releasedCli())
   await lowerSweeperMemory(first)
   await deployFromBucket(first)
   const app = await resourceIds(STACK)

@@ -220,7 +220,7 @@ async function runSteps(): Promise<void> {
   await step(SAMPLE, 'orders are handled once, those of a customer in order', placeOrders)
   await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm, ['alarms', 'doctor'])
   // Here, because `doctor` would only wait for the sample's first sweep.
-  await step(['upgrade'], 'an upgrade from 0.1.0-second-build loses no waiting event and no dead letter', () =>
+  await step(['upgrade'], 'an upgrade from the last release loses no waiting event and no dead letter', () =>
     upgradeStack(folder),
   )
   await step(['doctor', 'operators'], 'doctor finds nothing', findNothing, ['doctor'])

@@ -13,7 +13,7 @@ import { createOutbox } from '../../../src/index.ts'
 import type { Finding } from '../../../src/ops/doctor/deployment.ts'
 import type { EventView } from '../../../src/ops/index.ts'
 import { freePort } from '../../support/free-port.ts'
-import { folderOf, type Release } from '../../support/project/released.ts'
+import { folderOf, LAST_RELEASE } from '../../support/project/released.ts'
 import { enableMapping, whileDisabled } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import { follow, writeFiles } from './pages.ts'
@@ -24,8 +24,6 @@ export const PAGE = 'docs/guides/without-cdk.md'
 export const STACK = 'shop-outbox'
 const SYSTEM = ['--system', STACK]
 export const LINT = 'cfn-lint --regions us-east-1 eu-central-1 cn-north-1 us-gov-west-1 -- infra/template.json'
-/** The last release that knows nothing of functions that another tool deploys. */
-export const RELEASE = '0.2.0'
 
 /** Follows the page in a folder of the shop: a template with its consumer's function moves to the Serverless Framework. */
 export async function deployTemplate(folder: string): Promise<void> {
@@ -75,11 +73,11 @@ export async function moveToOwnFunctions(
   await failOnce()
   assert.deepEqual(await findingsAboutConsumer(), [])
   // If the released command dropped the consumer, its `forget` and `verify` would skip it in silence.
-  const old = await type(`node src/cli/bin.ts status ${SYSTEM.join(' ')} --json || [ $? = 1 ]`, folderOf(RELEASE))
+  const old = await type(`node src/cli/bin.ts status ${SYSTEM.join(' ')} --json || [ $? = 1 ]`, folderOf(LAST_RELEASE))
   assert.match(old, /"name":"shipping"/)
 }
 
-/** The emulator limits each function to 512 MB. This also serves releases that have no `--edit`. */
+/** The emulator limits each function to 512 MB. */
 export async function lowerSweeperMemory(folder: string): Promise<void> {
   const path = join(folder, 'infra/template.json')
   const edited = (await readFile(path, 'utf8')).replace(/(?<="MemorySize": ?)1769/, '512')
@@ -87,10 +85,10 @@ export async function lowerSweeperMemory(folder: string): Promise<void> {
   await writeFile(path, edited)
 }
 
-/** Builds the template of a release. Returns the names with which a page's commands run that release. */
-export async function releasedCli(release: Release): Promise<Readonly<Record<string, string>>> {
-  await type('node functions/build.ts --quiet && node cdk/template/build-template.ts', folderOf(release))
-  return { 'npx dynamodb-outbox': `node ${join(folderOf(release), 'src/cli/bin.ts')}` }
+/** Builds the template of the last release. Returns the names with which a page's commands run that release. */
+export async function releasedCli(): Promise<Readonly<Record<string, string>>> {
+  await type('node functions/build.ts --quiet && node cdk/template/build-template.ts', folderOf(LAST_RELEASE))
+  return { 'npx dynamodb-outbox': `node ${join(folderOf(LAST_RELEASE), 'src/cli/bin.ts')}` }
 }
 
 export const createBucket = (): Promise<string> => type('aws s3 ls s3://my-code || aws s3 mb s3://my-code')

@@ -18,7 +18,6 @@ import {
   moveToOwnFunctions,
   ownFunction,
   PAGE,
-  RELEASE,
   releasedCli,
   STACK,
 } from './template.ts'
@@ -36,10 +35,10 @@ export async function silenceSam(folder: string): Promise<void> {
   Object.assign(process.env, QUIET, { __SAM_CLI_APP_DIR: folder })
 }
 
-/** Moves the template of a release to SAM. Then it takes `ReportBatchItemFailures` and its variable away. */
+/** Moves the template of the last release to SAM. Then it takes `ReportBatchItemFailures` and its variable away. */
 export async function deployWithSam(folder: string): Promise<void> {
   await silenceSam(folder)
-  const released = await releasedCli(RELEASE)
+  const released = await releasedCli()
   try {
     await moveToOwnFunctions(folder, released, (app) => follow('docs/guides/without-cdk.md#sam', app))
 

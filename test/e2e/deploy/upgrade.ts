@@ -1,37 +1,34 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { InvokeCommand } from '@aws-sdk/client-lambda'
 import { ScanCommand } from '@aws-sdk/lib-dynamodb'
 import type { OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
 import { checkCycles } from '../../support/cdk/cycles.ts'
-import { folderOf, load } from '../../support/project/released.ts'
-import { TIME_LIMITS } from './clients.ts'
+import { folderOf, LAST_RELEASE, load } from '../../support/project/released.ts'
 import { enableMapping } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import { dynamo, lambda, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
-import { removeStack, untilTableRests } from './things.ts'
+import { removeStack } from './things.ts'
 
-const RELEASE = '0.1.0-second-build'
 const STACK = 'Upgraded'
 const SYSTEM = ['--system', STACK]
 const APP = join(import.meta.dirname, 'upgrade-app.ts')
 
-/** Deploys a released commit, leaves events in every place, and deploys this checkout over it. */
+/** Deploys the last release, leaves events in every place, and deploys this checkout over it. */
 export async function upgradeStack(folder: string): Promise<string> {
   const outputs = join(folder, 'upgrade.json')
   // The constructs look for relay and sweeper in the folder in which the app runs.
-  const cdk = (command: string, version: typeof RELEASE | 'main') =>
+  const cdk = (command: string, version: typeof LAST_RELEASE | 'main') =>
     type(
       `npx cdk ${command} --app "cd ${folderOf(version)} && node ${APP}" -c version=${version} --output ${join(folder, version)}`,
     )
   const deploy = `deploy --require-approval never --outputs-file ${outputs}`
-  await type('node functions/build.ts --quiet', folderOf(RELEASE))
-  await cdk('bootstrap', RELEASE)
+  await type('node functions/build.ts --quiet', folderOf(LAST_RELEASE))
+  await cdk('bootstrap', LAST_RELEASE)
   try {
-    await cdk(deploy, RELEASE)
+    await cdk(deploy, LAST_RELEASE)
     const { OutboxTable, EffectsTable } = JSON.parse(await readFile(outputs, 'utf8'))[STACK]
     const mappings = {
       stream: await resourceId('OutboxRelayMapping', STACK),
@@ -42,8 +39,6 @@ export async function upgradeStack(folder: string): Promise<string> {
 
     await cdk(deploy, 'main')
     checkCycles(join(folder, 'main'))
-    // CloudFormation may finish before the ledger's new index can be read.
-    await untilTableRests(new DynamoDBClient(TIME_LIMITS), await resourceId('OutboxShopLedger', STACK))
     assert.partialDeepStrictEqual(await resourceIds(STACK), before)
     for (const mapping of Object.values(mappings)) await enableMapping(mapping, true)
     const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--yes', ...SYSTEM)
@@ -72,7 +67,7 @@ async function sweepOnce(): Promise<void> {
 
 /** Returns the keys of the events that must be handled. Three more wait for tomorrow. */
 async function leaveEvents(tableName: string, mappings: { stream: string; queue: string }): Promise<string[]> {
-  const { createOutbox } = await load(RELEASE, 'src/index.ts')
+  const { createOutbox } = await load(LAST_RELEASE, 'src/index.ts')
   const write = async (name: string, more: object = {}): Promise<string[]> => {
     const keys = [1, 2, 3].map((n) => `${name}-${n}`)
     const events = keys.map((key) => ({ source: 'shop', type: 'order.placed', key, data: {}, ...more }))

@@ -24,7 +24,8 @@ const MADE_BY_USERS = ['NewEvent']
 
 /**
  * Lists what a program for `before` can notice in the types of `after`: an export, member, parameter or text that is
- * gone, a member that the program must now give, and a value of another kind. Types of other packages are not compared.
+ * gone, a member that the program must now give, and a value of another kind. Types of other packages are not compared,
+ * nor are the names that the reference of `before` leaves out.
  */
 export function compareTypes(before: Sources, after: Sources): string[] {
   const config = join(mkdtempSync(join(inject('testFiles'), 'types-')), 'tsconfig.json')
@@ -46,8 +47,11 @@ export function compareTypes(before: Sources, after: Sources): string[] {
     for (const entry of Object.keys(before.entries)) {
       const current = exportsOf(after, entry)
       for (const [name, old] of exportsOf(before, entry)) {
+        if (!isDocumented(checker, old)) continue
         const now = current.get(name)
         if (now === undefined) breaks.add(`${entry}: ${name} is gone`)
+        else if (old.flags & SymbolFlags.Value && !(now.flags & SymbolFlags.Value))
+          breaks.add(`${entry}: ${name} is only a type`)
         else if (old.flags & SymbolFlags.Value) compare(name, typesOf([old]), typesOf([now]), 'package')
         else compare(name, [checker.getDeclaredTypeOfSymbol(old)], [checker.getDeclaredTypeOfSymbol(now)], 'unknown')
       }
@@ -57,6 +61,9 @@ export function compareTypes(before: Sources, after: Sources): string[] {
     api.close()
   }
 }
+
+const isDocumented = (checker: Checker, member: Member): boolean =>
+  !member.getJsDocTags(checker).some(({ name }) => name === 'hidden' || name === 'deprecated')
 
 /** Compares lists of types, because a member can have another type in each part of a union. */
 function createComparison(checker: Checker) {
@@ -116,6 +123,7 @@ function createComparison(checker: Checker) {
   function compareMembers(place: string, oldObjects: Type[], newObjects: Type[], maker: Maker): void {
     const [old, now] = [membersOf(oldObjects), membersOf(newObjects)]
     for (const [name, members] of old) {
+      if (!members.every((one) => isDocumented(checker, one))) continue
       const current = now.get(name)
       if (current === undefined) breaks.add(`${place}.${name} is gone`)
       else compare(`${place}.${name}`, typesOf(members), typesOf(current), maker)

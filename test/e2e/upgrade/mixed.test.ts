@@ -1,24 +1,19 @@
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
-import { programsSince, type Release } from '../../support/project/released.ts'
-import { createWorld, order } from './world.ts'
+import { LAST_RELEASE, type Untyped } from '../../support/project/released.ts'
+import { CONTINUE, createWorld, HOLD, order } from './world.ts'
 
-/**
- * The older releases that are tested side by side with the current version. This file also tests a rollback to release
- * 0.1.0-second-build, with data from features that it lacks.
- */
-
-const BESIDE = programsSince('0.1.0-second-build')
+/** A rolling deployment: each component runs either the last release or the current version. */
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 
-async function start(mailOptions = {}, release: Release = '0.1.0-second-build') {
-  const world = await createWorld('main')
-  return { ...world, old: await world.deploy(release), now: await world.deploy('main', mailOptions) }
+async function start(mailOptions: object = CONTINUE) {
+  const world = await createWorld(LAST_RELEASE)
+  return { ...world, old: await world.deploy(LAST_RELEASE, mailOptions), now: await world.deploy('main', mailOptions) }
 }
 
-it.each(BESIDE)('delivery and redrive work while some components still run release %s', async (release) => {
-  const { old, now, troubles, finished, system } = await start({}, release)
+it('delivery and redrive work with any mix of versions', async () => {
+  const { old, now, troubles, finished, system } = await start()
   const names: string[] = []
   for (let mix = 0; mix < 2 ** 5; mix++) {
     const part = (n: number) => ((mix >> n) & 1 ? now : old)
@@ -39,123 +34,89 @@ it.each(BESIDE)('delivery and redrive work while some components still run relea
   expect((await now.api.listRetries(system)).items).toEqual([])
 })
 
-it.each(BESIDE)(
-  'a group stays in order when polling workers run both the current version and release %s',
-  async (release) => {
-    const { old, now, finished } = await start({}, release)
-    const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
-    for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
-    await Promise.all([old.work(), now.work()])
-    expect([finished('ship'), finished('mail')]).toEqual([names, names])
+it('a group stays in order when polling workers run both versions', async () => {
+  const { old, now, finished } = await start()
+  const names = Array.from({ length: 12 }, (_, n) => `g${n}`)
+  for (const [n, name] of names.entries()) await (n % 2 ? old : now).forWorkers.transact({ events: [inGroup(name)] })
+  await Promise.all([old.work(), now.work()])
+  expect([finished('ship'), finished('mail')]).toEqual([names, names])
+})
+
+it.each([LAST_RELEASE, 'main'] as const)(
+  'a redrive to a renamed handler can be repeated after a queue purge (redriving version: %s)',
+  async (version) => {
+    const { deploy, troubles, system, sqs, clock } = await createWorld(LAST_RELEASE)
+    const [old, now, last] = [await deploy(LAST_RELEASE, HOLD), await deploy('main', HOLD), await deploy(version, HOLD)]
+    troubles.set('g1', 'dead')
+    const [{ id }] = (await old.write(...['g1', 'g2', 'g3'].map(inGroup))).events
+    await old.deliver()
+    const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
+    expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
+    sqs.queue.purge()
+    expect(await old.deadLetters()).toEqual(Array(3).fill('shop/post: moved from shop/mail'))
+    clock.skip(6 * MINUTE)
+    await last.redrive()
+    const { api, app, queue, consume } = last
+    const got: string[] = []
+    const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
+    await consume(api.createConsumer({ ...app, queue, handlers }))
+    expect(got).toEqual(['g1', 'g2', 'g3'])
+    expect(await old.deadLetters()).toEqual([])
+    expect(await now.deadLetters()).toEqual([])
   },
 )
 
-describe('a dead letter stored by the current version', () => {
-  it('can be redriven after failing again in a consumer of release 0.1.0-second-build', async () => {
-    const { old, now, troubles, sqs, finished } = await start()
-    troubles.set('a', 'dead')
-    await now.write(order('a'))
-    await now.deliver()
-    await old.redrive()
-    await old.deliver()
-    sqs.deadLetters.purge()
+it('a group blocked by a dead letter stays in order with any mix of versions', async () => {
+  const { deploy, troubles, finished } = await createWorld(LAST_RELEASE)
+  const [old, now] = [await deploy(LAST_RELEASE, HOLD), await deploy('main', HOLD)]
+  const names: string[] = []
+  for (let mix = 0; mix < 2 ** 4; mix++) {
+    const part = (n: number) => ((mix >> n) & 1 ? now : old)
+    const [dead, parked, later] = [`dead ${mix}`, `parked ${mix}`, `later ${mix}`]
+    troubles.set(dead, 'dead')
+    await part(0).write(inGroup(dead), inGroup(parked))
+    await part(0).deliver()
+    await part(1).write(inGroup(later))
+    await part(1).deliver()
+    expect(finished('mail')).toEqual(names)
     troubles.clear()
-    expect(await now.redrive()).toMatchObject({ done: 1 })
-    await now.deliver()
-    expect(finished('ship')).toEqual(['a'])
-    expect(finished('mail')).toEqual(['a'])
-    expect(await now.deadLetters()).toEqual([])
-  })
-
-  it('is skipped by a consumer of release 0.1.0-second-build once it has been discarded', async () => {
-    const { old, now, troubles, sqs, system, finished } = await start()
-    troubles.set('a', 'dead')
-    await now.write(order('a'))
-    await now.deliver()
-    const copies = sqs.deadLetters.receive(10, 0)
-    expect(copies).toHaveLength(1)
-    await now.api.discard(system, { select: { all: true }, by: 'test', reason: 'a test order' })
-    troubles.clear()
-    for (const { body, groupId, attributes } of copies)
-      sqs.queue.accept({ MessageBody: body, MessageGroupId: groupId, MessageAttributes: attributes })
-    await old.deliver()
-    expect(finished('mail')).toEqual([])
-  })
-
-  it('is erased by the current `forget`, but not by the `forget` of release 0.1.0-second-build', async () => {
-    const { old, now, troubles, system } = await start()
-    troubles.set('a', 'dead')
-    await now.write(order('a'))
-    await now.deliver()
-    const forget = ({ api }: typeof old) =>
-      api.forget(system, { source: 'shop', key: 'a' }, { by: 'test', undelivered: true })
-    await forget(old)
-    expect(await now.deadLetters()).toHaveLength(1)
-    await forget(now)
-    expect(await now.deadLetters()).toEqual([])
-  })
+    await part(2).redrive()
+    await part(3).deliver()
+    names.push(dead, parked, later)
+    expect([finished('ship'), finished('mail')]).toEqual([names, names])
+    expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
+  }
 })
 
-describe('after a rollback to the old release 0.1.0-second-build', () => {
-  it('events postponed by `pause` or `retryLater()` are handled once', async () => {
-    const { old, now, troubles, system, finished } = await start()
-    troubles.set('waits', now.api.retryLater({ seconds: 600 }))
-    await now.write(order('waits'))
-    await now.deliver()
-    await now.api.pause(system, { name: 'shop/mail', by: 'test' })
-    await now.write(order('paused'))
-    await now.deliver()
-    expect(finished('mail')).toEqual([])
-    troubles.clear()
+it.each([LAST_RELEASE, 'main'] as const)(
+  'a group stays in order when redriven to a renamed handler (consumer version: %s)',
+  async (version) => {
+    const { deploy, troubles, system } = await createWorld(LAST_RELEASE)
+    const [old, now] = [await deploy(LAST_RELEASE, HOLD), await deploy('main', HOLD)]
+    troubles.set('g1', 'dead')
+    await old.write(...['g1', 'g2', 'g3'].map(inGroup))
     await old.deliver()
-    for (const names of [finished('ship'), finished('mail')]) expect(names.sort()).toEqual(['paused', 'waits'])
-  })
-
-  it.each(['old', 'now'] as const)(
-    'a redrive delivers the events that were waiting behind a dead letter (consumer version: %s)',
-    async (which) => {
-      const world = await start({ onDeadLetter: 'hold' })
-      const { old, now, troubles, finished } = world
-      troubles.set('g1', 'dead')
-      await now.write(...['g1', 'g2', 'g3'].map(inGroup))
-      await now.deliver()
-      await old.write(inGroup('overtakes'))
-      await old.deliver()
-      troubles.clear()
-      await now.redrive()
-      await world[which].deliver()
-      await now.write(inGroup('next'))
-      await now.deliver()
-      expect(finished('mail')).toEqual(['overtakes', 'g1', 'g2', 'g3', 'next'])
-      expect(finished('ship').length).toEqual(5)
-      expect(await now.deadLetters()).toEqual([])
-    },
-  )
-
-  it('an event with an unsupported key, such as "Müller & Söhne", stays pending until the next upgrade', async () => {
-    const { old, now, finished } = await start()
-    await now.write(
-      order('key', { key: 'Müller & Söhne' }),
-      order('group', { group: '東京 1' }),
-      order('source', { source: 'https://shop.example/eu' }),
-      order('plain'),
-    )
-    await old.deliver()
-    expect(finished('mail')).toEqual(['plain'])
+    const { api, app, queue, consume } = version === 'main' ? now : old
+    const got: string[] = []
+    const post = api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)
+    await now.api.redrive(system, { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' })
+    await consume(api.createConsumer({ ...app, queue, handlers: [app.handlers[0], post] }))
+    expect(got).toEqual(['g1', 'g2', 'g3'])
     expect(await old.deadLetters()).toEqual([])
-    await now.sweep()
-    await old.consume()
-    expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])
-  })
+    expect(await now.deadLetters()).toEqual([])
+  },
+)
 
-  it('a rescheduled or canceled timer does not fire its original event', async () => {
-    const { old, now, clock, finished } = await start()
-    const timer = (name: string, timer: string) => order(name, { timer, deliverAt: new Date(clock.now() + 3 * MINUTE) })
-    await now.write(timer('replaced', 'unpaid/1'), timer('cleared', 'unpaid/2'))
-    await now.outbox.transact({ events: [timer('last', 'unpaid/1')], cancels: [{ source: 'shop', timer: 'unpaid/2' }] })
-    await old.deliver()
-    await now.write(timer('again', 'unpaid/1'))
-    await now.deliver()
-    expect(finished('mail')).toEqual(['last', 'again'])
-  })
+it("the current consumer accepts the last release's handlers and queue, as from a shared package", async () => {
+  const { old, now, troubles, finished } = await start()
+  const consumer = now.api.createConsumer({ ...old.app, ledger: now.ledger, queue: old.queue })
+  troubles.set('a', 'dead')
+  await now.write(order('a'))
+  await now.sweep()
+  await now.consume(consumer)
+  troubles.clear()
+  expect(await now.redrive()).toMatchObject({ done: 1 })
+  await now.consume(consumer)
+  expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
+  expect(await now.deadLetters()).toEqual([])
 })

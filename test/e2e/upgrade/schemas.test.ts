@@ -1,34 +1,34 @@
 import { randomUUID } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { bothWaysSince } from '../../support/project/released.ts'
-import { createWorld, onDatabases } from './world.ts'
+import { createWorld } from './world.ts'
 
 /* Releases up to 0.16.6 stored an event's data as it was given. A key must recognize a retry in both forms. */
 
 const schema = z.object({ name: z.string(), trace: z.string().default(() => randomUUID()) })
 
-describe.each(onDatabases(bothWaysSince('0.16.6')))(
-  'after a change from version %s to %s, on %s',
-  (from, to, database) => {
-    it.each([
-      ['a stripped property', { name: 'a', trace: 't', passwordHash: 'SECRET' }],
-      ['a generated default', { name: 'a' }],
-    ])('a keyed retry with %s is a duplicate', async (_, data) => {
-      const { deploy, finished } = await createWorld(from, database)
-      const [first, next] = [await deploy(from), await deploy(to)]
-      const write = ({ api, write }: typeof first, event: object) =>
-        write(api.defineEvent({ type: 'order.placed', schema }).create({ source: 'shop', data, ...event }))
+describe.each([
+  ['0.16.6', 'main', 'the fake DynamoDB'],
+  ['main', '0.16.6', 'the fake DynamoDB'],
+  ['0.16.6', 'main', 'a DynamoDB emulator'],
+] as const)('after a change from version %s to %s, on %s', (from, to, database) => {
+  it.each([
+    ['a stripped property', { name: 'a', trace: 't', passwordHash: 'SECRET' }],
+    ['a generated default', { name: 'a' }],
+  ])('a keyed retry with %s is a duplicate', async (_, data) => {
+    const { deploy, finished } = await createWorld(from, database)
+    const [first, next] = [await deploy(from), await deploy(to)]
+    const write = ({ api, write }: typeof first, event: object) =>
+      write(api.defineEvent({ type: 'order.placed', schema }).create({ source: 'shop', data, ...event }))
 
-      for (const event of [{ key: 'alone' }, { key: 'grouped', group: 'g' }]) {
-        expect(await write(first, event)).toMatchObject({ duplicate: false })
-        expect(await write(next, event)).toMatchObject({ duplicate: true })
-        const other = { ...event, data: { ...data, name: 'b' } }
-        await expect(write(next, other)).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
-      }
+    for (const event of [{ key: 'alone' }, { key: 'grouped', group: 'g' }]) {
+      expect(await write(first, event)).toMatchObject({ duplicate: false })
+      expect(await write(next, event)).toMatchObject({ duplicate: true })
+      const other = { ...event, data: { ...data, name: 'b' } }
+      await expect(write(next, other)).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    }
 
-      await next.deliver()
-      expect(finished('mail')).toEqual(['a', 'a'])
-    })
-  },
-)
+    await next.deliver()
+    expect(finished('mail')).toEqual(['a', 'a'])
+  })
+})

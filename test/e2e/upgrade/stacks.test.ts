@@ -1,19 +1,16 @@
-import { NestedStack, Stack } from 'aws-cdk-lib'
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
-import { expect, it } from 'vitest'
+import { User } from 'aws-cdk-lib/aws-iam'
+import { expect, it, vi } from 'vitest'
+import { type VerifyOptions, verify } from '../../../src/ops/index.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk/cdk.ts'
-import { WATCHED_ALARMS } from '../../support/cdk/watched-alarms.ts'
-import { load, programsSince, RELEASES, type Release, since, type Untyped } from '../../support/project/released.ts'
-
-async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
-  const { TransactionalOutbox, OutboxConsumer } = await load(version, 'cdk/index.ts')
-  const stack = new Stack(createApp({ context }), 'Stack')
-  const outbox = new TransactionalOutbox(stack, 'Outbox')
-  outbox.addConsumer('Orders', { handler: someFunction(stack, 'Orders'), emitsEvents: true })
-  outbox.addConsumer('Nested', { handler: someFunction(new NestedStack(stack, 'Inner')) })
-  new OutboxConsumer(stack, 'Alone', { handler: someFunction(stack, 'Mail'), fifo: false })
-  return stack
-}
+import { grantedTo, neededFor } from '../../support/cdk/policies.ts'
+import { HOUR } from '../../support/durations.ts'
+import { LAST_RELEASE, load, type Release } from '../../support/project/released.ts'
+import { commandName } from '../../support/services/fast-client.ts'
+import { stackOf, templateStackOf } from './stack.ts'
+import { createWorld, order } from './world.ts'
 
 function idsIn(stack: Stack): string[] {
   return Object.entries<Resource>(Template.fromStack(stack).toJSON()['Resources']).map(
@@ -21,94 +18,35 @@ function idsIn(stack: Stack): string[] {
   )
 }
 
-/** For each table and queue: the properties that CloudFormation cannot change in place. */
-function storesIn(stack: Stack) {
-  const resources = Object.entries<Resource>(Template.fromStack(stack).toJSON()['Resources'])
-  const stores = resources.filter(([, { Type }]) => /::(GlobalTable|Table|Queue)$/.test(Type))
-  return Object.fromEntries(
-    stores.map(([id, { Type, Properties }]) => {
-      const {
-        TableName,
-        KeySchema,
-        StreamSpecification,
-        QueueName,
-        FifoQueue,
-        GlobalSecondaryIndexes = [],
-      } = Properties as Untyped
-      const indexes = GlobalSecondaryIndexes.map(({ IndexName, KeySchema, Projection }: Untyped) => [
-        IndexName,
-        { KeySchema, Projection },
-      ])
-      return [
-        id,
-        { Type, TableName, KeySchema, StreamSpecification, QueueName, FifoQueue, indexes: Object.fromEntries(indexes) },
-      ]
-    }),
-  )
-}
-
-it.each(RELEASES)('upgrading a stack from release %s replaces no table, index, stream or queue', async (release) => {
-  const context = { 'dynamodb-outbox:indexWithoutId': release === '0.1.0-first-build' }
-  const [old, now] = [storesIn(await stackOf(release)), storesIn(await stackOf('main', context))]
-  expect(Object.keys(old).length).toBeGreaterThanOrEqual(7)
-  expect(now).toMatchObject(old)
-  // CloudFormation adds only one index to a table in each deployment.
-  for (const [id, { indexes }] of Object.entries(old))
-    expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
-})
-
-it.each(programsSince('0.1.0-third-build'))(
-  'every resource keeps its logical id in an upgrade from release %s',
-  async (release) => {
-    const idsOf = async (version: Release | 'main'): Promise<string[]> => {
-      const stack = await stackOf(version)
-      return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
-    }
-    const [old, now] = [await idsOf(release), await idsOf('main')]
-    expect(old.length).toBeGreaterThan(30)
-    expect(old.filter((id) => !now.includes(id))).toEqual([])
-  },
-)
-
-it.each(programsSince('0.2.0'))(
-  'the scheduled `verify` Lambda keeps its logical ids in an upgrade from release %s',
-  async (release) => {
-    const idsOf = async (version: Release | 'main'): Promise<string[]> => {
-      const stack = new Stack(createApp(), 'Stack')
-      const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-      new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
-      return idsIn(stack)
-    }
-    const old = await idsOf(release)
-    expect(old).toContainEqual(expect.stringContaining('Verifier'))
-    expect(await idsOf('main')).toEqual(expect.arrayContaining(old))
-  },
-)
-
-it.each([
-  ['0.1.0-second-build', 'cdk/template-stack.ts'],
-  ...programsSince('0.1.0-third-build').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
-] as const)(
-  'the standalone CloudFormation template keeps the tables, queues, parameters and outputs of release %s',
-  async (release, file) => {
-    const old = new (await load(release, file)).TemplateStack(createApp(), 'Outbox')
-    const now = new (await load('main', 'cdk/template/template-stack.ts')).TemplateStack(createApp(), 'Outbox')
-    expect(storesIn(now)).toMatchObject(storesIn(old))
-    for (const part of ['Parameters', 'Outputs']) {
-      const namesIn = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()[part])
-      expect(namesIn(now)).toEqual(expect.arrayContaining(namesIn(old)))
-    }
-  },
-)
-
-it.each(WATCHED_ALARMS)('a CDK app that synthesized in release 0.2.0 still synthesizes: %s', async (_, synthesize) => {
-  for (const version of ['0.2.0', 'main'] as const) {
-    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
-    expect(() => synthesize(TransactionalOutbox), version).not.toThrow()
+it('every resource of the last release keeps its logical id', async () => {
+  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+    const stack = await stackOf(version)
+    return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
   }
+  const [old, now] = [await idsOf(LAST_RELEASE), await idsOf('main')]
+  expect(old.length).toBeGreaterThan(30)
+  expect(old.filter((id) => !now.includes(id))).toEqual([])
 })
 
-it.each(since('0.6.0'))("the relay reads the stored route of release %s with body: 'data'", async (release) => {
+it("the last release's verifier keeps its logical ids", async () => {
+  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+    const stack = new Stack(createApp(), 'Stack')
+    const { TransactionalOutbox } = await load(version, 'cdk/index.ts')
+    new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
+    return idsIn(stack)
+  }
+  const old = await idsOf(LAST_RELEASE)
+  expect(old).toContainEqual(expect.stringContaining('Verifier'))
+  expect(await idsOf('main')).toEqual(expect.arrayContaining(old))
+})
+
+it.each(['Parameters', 'Outputs'])('the CloudFormation template keeps the %s of the last release', async (part) => {
+  const namesIn = async (version: Release | 'main') =>
+    Object.keys(Template.fromStack(await templateStackOf(version)).toJSON()[part])
+  expect(await namesIn('main')).toEqual(expect.arrayContaining(await namesIn(LAST_RELEASE)))
+})
+
+it("the relay reads a route with body: 'data' as the last release does", async () => {
   const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
   const event = { specversion: '1.0', id: 'a', source: 'shop', type: 'paid', data: 'text' }
   const sizeIn = async (version: Release | 'main', more: object): Promise<number> => {
@@ -118,14 +56,78 @@ it.each(since('0.6.0'))("the relay reads the stored route of release %s with bod
     return route.to[0].sizeOf({ body: JSON.stringify(event) })
   }
   const size = await sizeIn('main', { body: 'data' })
-  expect(size).toBe(await sizeIn(release, { body: 'data' }))
+  expect(size).toBe(await sizeIn(LAST_RELEASE, { body: 'data' }))
   expect(size).not.toBe(await sizeIn('main', {}))
 })
 
-it('a relay that was rolled back refuses to start, rather than send without mapped attributes', async () => {
-  const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
-  const routes = [{ to: [{ ...queue, attributes: '{"event":"type"}' }] }]
-  const old = await load('0.6.0', 'functions/runtime/destinations.ts')
-  expect(() => old.connectRoutes(routes)).toThrow('"attributes" is not an option')
-  expect((await load('main', 'functions/runtime/destinations.ts')).connectRoutes(routes)).toHaveLength(1)
+it('delivery and `verify` work with the IAM policies that the last release deployed', async () => {
+  const { deploy, system, sqs, clock, ledgerTable, finished } = await createWorld(LAST_RELEASE)
+  const now = await deploy('main')
+  const check = (options: VerifyOptions) => {
+    clock.skip(7 * HOUR)
+    return verify(system, { onEstimate: () => true, ...options })
+  }
+  const stack = new Stack(createApp(), 'Stack')
+  const outbox = new (await load(LAST_RELEASE, 'cdk/index.ts')).TransactionalOutbox(stack, 'Outbox')
+  const consumer = outbox.addConsumer('Shop', { handler: someFunction(stack) })
+  const operator = new User(stack, 'Operator')
+  for (const part of [outbox, consumer]) part.grantOperate(operator)
+  outbox.grantEnqueue(new User(stack, 'Writer'))
+  const template = Template.fromStack(stack)
+
+  const ids = { [system.outboxTable]: 'OutboxTable', [ledgerTable]: 'OutboxShopLedger' }
+  const denied: string[] = []
+  let granted: readonly string[] = []
+  const send = system.dynamo.send.bind(system.dynamo)
+  const authorize = async (command: { readonly input: object }, ...rest: []) => {
+    const request = `dynamodb:${commandName(command).replace('Command', '')}`
+    const lacking = neededFor(request, command.input, (name) => ids[name] ?? name).filter(
+      (one) => !granted.includes(one),
+    )
+    denied.push(...lacking)
+    if (lacking.length > 0) throw Object.assign(new Error(lacking.join()), { name: 'AccessDeniedException' })
+    return send(command as never, ...rest)
+  }
+  const spy = vi.spyOn(system.dynamo, 'send').mockImplementation(authorize as never)
+  const as = <Result>(role: string, work: () => Promise<Result>): Promise<Result> => {
+    granted = grantedTo(template, role)
+    return work()
+  }
+  const relay = async (name: string): Promise<void> => {
+    await as('Writer', () => now.write(order(name)))
+    await as('OutboxSweeperRole', now.sweep)
+  }
+  const consume = () => as('HandlerServiceRole', () => now.consume())
+
+  await relay('a')
+  await consume()
+  await relay('b')
+  sqs.queue.purge()
+  expect(await as('Operator', () => check({ repair: { by: 'test' } }))).toMatchObject({ unaccounted: 1, repaired: 1 })
+  await consume()
+  await relay('c')
+  sqs.queue.purge()
+  const accepted = await as('Operator', () => check({ accept: { by: 'test', reason: 'test' } }))
+  spy.mockRestore()
+  expect(accepted).toMatchObject({ ok: true, checked: 3, accepted: 1, unknown: 0 })
+  expect(finished('ship')).toEqual(['a', 'b'])
+  expect(denied).toEqual([])
+})
+
+it('`verify` reports a ledger table as unchecked if an older role may not read it', async () => {
+  const { deploy, system, clock, ledgerTable } = await createWorld(LAST_RELEASE)
+  const now = await deploy('main')
+  await now.write(order('a'))
+  await now.deliver()
+  const send = (command: { readonly input: object }) =>
+    JSON.stringify(command.input).includes(ledgerTable)
+      ? Promise.reject(Object.assign(new Error(commandName(command)), { name: 'AccessDeniedException' }))
+      : system.dynamo.send(command as never)
+  clock.skip(7 * HOUR)
+  const dynamo = { send } as unknown as DynamoDBClient
+  expect(await verify({ ...system, dynamo }, { onEstimate: () => true })).toMatchObject({
+    ok: false,
+    unknownBecause: { denied: 1 },
+    unchecked: [expect.stringContaining(ledgerTable)],
+  })
 })

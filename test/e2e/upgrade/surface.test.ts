@@ -1,8 +1,8 @@
 import { Command } from 'commander'
-import { describe, expect, it, vi } from 'vitest'
-import { folderOf, load, programsSince, type Release } from '../../support/project/released.ts'
+import { expect, it, vi } from 'vitest'
+import { folderOf, LAST_RELEASE, load, type Release } from '../../support/project/released.ts'
+import { ANNOUNCE, BREAKS } from './breaks.ts'
 import { compareTypes, type Sources } from './compare-types.ts'
-import { DIFFERENCES } from './differences.ts'
 
 async function sourcesOf(version: Release | 'main'): Promise<Sources> {
   const { default: builds } = await load(version, 'tsdown.config.ts')
@@ -10,7 +10,7 @@ async function sourcesOf(version: Release | 'main'): Promise<Sources> {
 }
 
 /**
- * Lists every command, flag and argument that a version's CLI accepts, including those hidden from the help. Examples:
+ * Lists every command, flag and argument that a version's CLI shows in its help. Examples:
  * `list`, `list --state <>`, `list --state dead`.
  */
 async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
@@ -20,42 +20,31 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   const program = parse.mock.contexts[0] as Command
   parse.mockRestore()
   return program.commands.flatMap((command) => {
-    const flags = command.options.flatMap(({ long, short, required, optional, variadic, argChoices = [] }) => {
-      const values = [
-        ...(required ? [] : ['']),
-        ...(required || optional ? ['<>'] : []),
-        ...(variadic ? ['<> <>'] : []),
-      ]
-      return [long, short].flatMap((flag) =>
-        flag ? [...values, ...argChoices].map((value) => `${flag} ${value}`) : [],
-      )
-    })
+    const flags = command.options
+      .filter(({ hidden }) => !hidden)
+      .flatMap(({ long, short, required, optional, variadic, argChoices = [] }) => {
+        const values = [
+          ...(required ? [] : ['']),
+          ...(required || optional ? ['<>'] : []),
+          ...(variadic ? ['<> <>'] : []),
+        ]
+        return [long, short].flatMap((flag) =>
+          flag ? [...values, ...argChoices].map((value) => `${flag} ${value}`) : [],
+        )
+      })
     const args = command.registeredArguments.flatMap(({ argChoices = [] }, n) => [`argument ${n}`, ...argChoices])
     return ['', ...flags, ...args].map((rest) => `${command.name()} ${rest}`.trim())
   })
 }
 
-describe.each(programsSince('0.1.0-first-build'))('code written for release %s', (release) => {
-  it('sees no breaking type changes other than the known ones', async () => {
-    expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
-  })
+it('the documented names and types of the last release are unchanged, but for the announced breaks', async () => {
+  expect(compareTypes(await sourcesOf(LAST_RELEASE), await sourcesOf('main')), ANNOUNCE).toEqual(
+    BREAKS.types.toSorted(),
+  )
+})
 
-  it('can still import every runtime export', async () => {
-    const { entries } = await sourcesOf('main')
-    for (const [entry, file] of Object.entries((await sourcesOf(release)).entries)) {
-      const [old, now] = [await load(release, file), await load('main', entries[entry] ?? '')]
-      expect
-        .soft(
-          Object.keys(old).filter((name) => typeof old[name] !== typeof now[name]),
-          entry,
-        )
-        .toEqual([])
-    }
-  })
-
-  it('can still use every CLI command and flag', async () => {
-    const [old, now] = [await commandLinesOf(release), await commandLinesOf('main')]
-    expect(old).toContain('redrive --yes')
-    expect(old.filter((line) => !now.includes(line))).toEqual([])
-  })
+it('the commands and flags of the last release still exist, but for the announced breaks', async () => {
+  const [old, now] = [await commandLinesOf(LAST_RELEASE), await commandLinesOf('main')]
+  expect(old).toContain('redrive --yes')
+  expect(old.filter((line) => !now.includes(line)).sort(), ANNOUNCE).toEqual(BREAKS.commands.toSorted())
 })

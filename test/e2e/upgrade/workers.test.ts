@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
-import { load, programsSince, type Release, type Untyped } from '../../support/project/released.ts'
+import { LAST_RELEASE, load, type Release, type Untyped } from '../../support/project/released.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', undefined, undefined]
 
-it.each(programsSince('0.7.0').flatMap((release) => [1, 2, 3].map((seed) => [release, seed] as const)))(
-  'workers and claimers of %s share a table with current ones, and handle each event once and in order (seed %i)',
-  async (release, seed) => {
+it.each([1, 2, 3])(
+  'workers and claimers of the last release share a table with current ones, and handle each event once and in order (seed %i)',
+  async (seed) => {
     const kit = openWiredWorkers()
     const random = seededRandom(seed)
     const clock = { ...kit.clock, random }
@@ -68,8 +68,8 @@ it.each(programsSince('0.7.0').flatMap((release) => [1, 2, 3].map((seed) => [rel
       void loop()
     }
 
-    const versions = [release, 'main'] as const
-    const kills = [await startWorker(release), await startWorker('main')]
+    const versions = [LAST_RELEASE, 'main'] as const
+    const kills = [await startWorker(LAST_RELEASE), await startWorker('main')]
     for (const version of versions) await startClaimer(version)
     const written: string[] = []
     for (const round of upTo(20)) {

@@ -9,7 +9,7 @@ import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { firstAndNewest, load, type Release, type Untyped } from '../../support/project/released.ts'
+import { load, type Release, type Untyped } from '../../support/project/released.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { fastClient } from '../../support/services/fast-client.ts'
 
@@ -17,8 +17,8 @@ export const context = { getRemainingTimeInMillis: () => MINUTE }
 export const logger = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** Short waits pass at once. Longer ones are timeouts, and never end: so the speed of the machine does not matter. */
-function createClock() {
-  let now = Date.now()
+function createClock(start: number) {
+  let now = start
   const never = createManualClock()
   const sleep: Clock['sleep'] = async (ms, signal) => {
     if (ms > 1000) return never.sleep(ms, signal)
@@ -33,6 +33,10 @@ function createClock() {
   return { ...systemClock, now: () => now, sleep, skip }
 }
 
+/** What the handler `mail` does with the rest of a group after a dead letter. */
+export const HOLD = { onDeadLetter: 'hold' }
+export const CONTINUE = { onDeadLetter: 'continue' }
+
 /** An event whose data is its name. */
 export const order = (name: string, more: object = { key: name }) => ({
   source: 'shop',
@@ -41,34 +45,29 @@ export const order = (name: string, more: object = { key: name }) => ({
   ...more,
 })
 
-type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
-
-type Change = readonly [from: Release | 'main', to: Release | 'main']
-
-/**
- * Adds the database to each change of version. The emulator costs several times as much CPU time as the fake, so it only
- * repeats the upgrades from the oldest and the newest release.
- */
-export function onDatabases(changes: readonly Change[]): (readonly [...Change, Database])[] {
-  const repeated = changes.filter(([from]) => firstAndNewest('0.1.0-first-build').some((release) => release === from))
-  return [
-    ...changes.map((change) => [...change, 'the fake DynamoDB'] as const),
-    ...repeated.map((change) => [...change, 'a DynamoDB emulator'] as const),
-  ]
-}
+export type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
 
 /** Only the emulator has an endpoint. */
 async function openDatabase(database: Database): Promise<{ client: DynamoDBClient; endpoint?: string }> {
   if (database === 'the fake DynamoDB') return { client: fastClient(createFakeDynamo()) }
   const engine = await startDynamo()
   onTestFinished(() => engine.stop())
+  // Rows and records belong to a Region, and those of the dumps were written on the fake.
+  engine.client.config.region = async () => 'us-east-1'
   return engine
 }
 
-/** Tables and queues, on which any version can run the same app. `creator` creates the tables. */
-export async function createWorld(creator: Release | 'main', database: Database = 'the fake DynamoDB') {
+export type World = Awaited<ReturnType<typeof createWorld>>
+export type Deployment = Awaited<ReturnType<World['deploy']>>
+
+/** Tables and queues, on which any version can run the same app. `creator` creates the tables. Without one, there are none yet. */
+export async function createWorld(
+  creator: Release | 'main' | undefined,
+  database: Database = 'the fake DynamoDB',
+  start = Date.now(),
+) {
   const { client, endpoint } = await openDatabase(database)
-  const clock = createClock()
+  const clock = createClock(start)
   /** By the name of an event: what the handler `mail` throws. `refused`: SQS does not accept the event. */
   const troubles = new Map<string, 'retry' | 'dead' | 'refused' | Error>()
   const sqs = createFakeSqs({
@@ -77,7 +76,8 @@ export async function createWorld(creator: Release | 'main', database: Database 
       troubles.get(JSON.parse(MessageBody).data.name) === 'refused' ? fault('InvalidMessageContents', 'no') : undefined,
   })
   const [outboxTable, ledgerTable] = ['shop-outbox', 'shop-ledger']
-  await (await load(creator, 'src/index.ts')).createTables({ client, outboxTable, ledgerTable })
+  if (creator !== undefined)
+    await (await load(creator, 'src/index.ts')).createTables({ client, outboxTable, ledgerTable })
   const queues = { queueUrl: sqs.queueUrl, deadLetterQueueUrl: sqs.deadLetterUrl }
   const system = {
     dynamo: client,
@@ -166,6 +166,7 @@ export async function createWorld(creator: Release | 'main', database: Database 
       write: (...events: object[]) => outbox.transact({ events }),
       deliver: () => sweep().then(() => consume()),
       redrive: (select: object = { all: true }) => api.redrive(system, { select, by: 'test' }),
+      replay: (options: object) => api.replay(system, { by: 'test', onEstimate: () => true, ...options }),
       /** As `handler: reason`. */
       deadLetters: async (): Promise<string[]> =>
         (await api.listDeadLetters(system)).items.map(({ handler, reason }: Untyped) => `${handler}: ${reason}`).sort(),
