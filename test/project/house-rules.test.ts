@@ -3,7 +3,7 @@ import { glob, readFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
 import build from '../../tsdown.config.ts'
-import { anchorsOf, FORWARDING, readPages } from '../support/project/pages.ts'
+import { anchorsOf, readPages } from '../support/project/pages.ts'
 import { IS_PUBLISHED } from '../support/project/tarball.ts'
 
 /** Checks the repository conventions that the linter cannot enforce. */
@@ -78,7 +78,7 @@ it('every docs page is linked from the index or the API reference', async () => 
   const reference = await read('docs/reference/README.md')
   const isListed = (page: string): boolean =>
     index.includes(`(${relative('docs', page)})`) || reference.includes(`(${relative('docs/reference', page)})`)
-  const unlisted = [...(await readPages()).keys()].filter((page) => !isListed(page) && !FORWARDING.includes(page))
+  const unlisted = [...(await readPages()).keys()].filter((page) => !isListed(page))
   expect(unlisted.toSorted(), 'Add the page to docs/README.md').toEqual(['README.md', 'docs/README.md'])
   expect(await read('README.md')).toContain('(docs/README.md)')
 })
@@ -91,16 +91,6 @@ it('no docs page has more than 10,000 words, unless it is generated or the chang
   expect(long, 'Split the page by topic').toEqual([])
 })
 
-it('no docs page links to the redirect stub of a moved page', async () => {
-  const links = [...(await readPages())].flatMap(([page, text]) =>
-    Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
-  )
-  expect(
-    links.filter(({ target }) => FORWARDING.includes(target)),
-    'Link to the page that the stub names',
-  ).toEqual([])
-})
-
 it('every docs page mentioned in the source code exists', async () => {
   const pages = await readPages()
   const named = /docs\/[\w/-]+\.md/g
@@ -108,7 +98,7 @@ it('every docs page mentioned in the source code exists', async () => {
   expect(lines).not.toEqual([])
   expect(
     lines.filter((line) => line.match(named)?.some((page) => !pages.has(page))),
-    'Name an existing page. If you moved one, leave a stub',
+    'Name an existing page',
   ).toEqual([])
 })
 
@@ -146,8 +136,10 @@ it.each(Object.keys(config.entry))('package.json exports the entry %s from its o
   })
 })
 
-it('the changelog has a section for the current version', async () => {
-  expect(await read('CHANGELOG.md'), 'Add the section to CHANGELOG.md').toContain(`## [${manifest.version}]`)
+it('the changelog begins with the current version, or with the coming one', async () => {
+  const [, version, date] = /^## \[(.+)\] - (.+)$/m.exec(await read('CHANGELOG.md')) ?? []
+  expect(date, 'Begin with "## [1.2.3] - Unreleased", or with the date').toMatch(/^(Unreleased|\d{4}-\d\d-\d\d)$/)
+  if (date !== 'Unreleased') expect(version, 'Add the section to CHANGELOG.md').toBe(manifest.version)
 })
 
 it('package-lock.json contains no registry URLs', async () => {

@@ -11,11 +11,10 @@ const source = globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT })
   .join('\n')
 
 /**
- * The pages and sections that messages of any release refer to. Those releases stay deployed, so never remove an entry.
+ * The pages and sections that messages refer to, in this version or in the last release, which may still be deployed.
  * The runbook's section for each alarm is checked in test/integration/cdk/runbook.test.ts.
  */
 const REFERENCED: readonly string[] = [
-  'docs/deploy.md',
   'docs/guides/changes.md#move-a-handler-to-another-consumer',
   'docs/guides/changes.md#remove-a-handler',
   'docs/guides/changes.md#rename-a-handler',
@@ -25,9 +24,6 @@ const REFERENCED: readonly string[] = [
   'docs/guides/recipes.md#one-service-for-an-api-and-a-handler',
   'docs/guides/timers.md#timers-and-groups',
   'docs/guides/without-cdk.md#customize-the-template',
-  'docs/own-resources.md',
-  'docs/reference.md',
-  'docs/upgrading.md',
   'docs/operate/bad-release.md#if-waiting-events-need-it-first',
   'docs/operate/lost-events.md#after-a-queue-was-purged',
   'docs/operate/lost-events.md#after-a-rename',
@@ -49,15 +45,15 @@ const REFERENCED: readonly string[] = [
   'docs/reference/own-resources.md',
 ]
 
-it('docs links printed by current and past releases still resolve', () => {
+it('docs links printed by this version and by the last release still resolve', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
   expect(
     REFERENCED.filter((target) => !existing.includes(target)),
-    'Keep the old anchor with <a id="…"></a>, or the old page as a stub',
+    'Keep the old anchor with <a id="…"></a>',
   ).toEqual([])
 })
 
-it('every docs section cited in a user-facing message is listed as a permanent link', () => {
+it('every docs section cited in a user-facing message is listed in REFERENCED', () => {
   const withoutComments = source.replace(/^\s*(\/\/|\/?\*).*/gm, '')
   const sections = Array.from(
     withoutComments.matchAll(/"([^"\n]+)" in (?:the runbook|(docs\/[\w/-]+\.md))/g),

@@ -4,15 +4,6 @@ import build from '../../../tsdown.config.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
-/** These pages only say where their text is. Messages of released versions, and people's own alerts, name them. */
-export const FORWARDING = [
-  'docs/deploy.md',
-  'docs/own-resources.md',
-  'docs/reference.md',
-  'docs/runbook.md',
-  'docs/upgrading.md',
-]
-
 /** The repair of a bad release, and the repairs that have pages of their own. */
 export const REPAIR_PAGES: readonly string[] = [
   'docs/operate/bad-release.md',
