@@ -77,9 +77,9 @@ export function heartbeatUpdate(tableName: string, region: string, beat: Heartbe
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
 
-  // Prefix each text with the heartbeat's timestamp: `<at> <value>`. A later sweep, such as that of an older release
-  // after a rollback, can update `at` without these values. Readers then see that the prefix differs from `at`, and
-  // ignore the stale values.
+  // Prefix each text with the heartbeat's timestamp: `<at> <value>`. A later sweep can update `at` without these
+  // values, for example once no destination is failing. Readers then see that the prefix differs from `at`, and ignore
+  // the stale values.
   const texts = { routes: routesHash, package: packageVersion, failing: failingText(failing) }
   for (const [name, text] of Object.entries(omitUndefined(texts))) set[name] = { S: `${beat.at} ${text}` }
 

@@ -280,8 +280,8 @@ function hashedIdOf(image: RowImage, names: RowNames | undefined): string | unde
 }
 
 /**
- * Returns an outbox row's attribute `note`, in which older code stored redrive or replay metadata. It is read on only
- * two kinds of rows: those with the attribute `instance`, and those with `claims`. Returns undefined for other rows.
+ * Returns an outbox row's attribute `note`, in which some rows have redrive or replay metadata. It is read on only two
+ * kinds of rows: those with the attribute `instance`, and those with `claims`. Returns undefined for other rows.
  */
 export function noteOf(image: RowImage): string | undefined {
   return image['v'] && (image['instance'] ?? image['claims']) ? textOf(image['note']) : undefined

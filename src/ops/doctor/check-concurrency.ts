@@ -98,14 +98,14 @@ function functionOf(name: string): string {
   return withoutQualifier(name).replace(/^.*:/, '')
 }
 
-/** One note for each kind of error. */
+/** One finding for each kind of error. */
 function unread(reservations: NonNullable<Deployment['reservations']>): readonly Finding[] {
   return [...Map.groupBy(reservations, ({ error }) => error)].flatMap(([reason, functions]): Finding[] => {
     if (reason === undefined) return []
     const resource = `reserved concurrency of ${functions.map(({ name }) => name).join(', ')}`
     const finding = uncheckedFinding({ resource, reason, advice: 'allow lambda:GetFunctionConcurrency, or try again' })
     const label = functions.length > 1 && { label: `reserved concurrency of ${functions.length} functions` }
-    return [{ ...finding, ...label, note: true, effect: 'If it is 0, Lambda throttles every invocation.' }]
+    return [{ ...finding, ...label, effect: 'If it is 0, Lambda throttles every invocation.' }]
   })
 }
 

@@ -180,7 +180,7 @@ async function searchCandidates(
 
   const unsent = await searchIndex(system, (row) => {
     keyClashes.addIndexed(row)
-    // Older GSIs do not project `id`, so such a row must be read to find out.
+    // Some GSIs do not project `id`, so such a row must be read to find out.
     return row.id === undefined || isWanted(row.id)
   })
   return { candidates: unsent.map((row) => ({ key: keyOf(row), ids: [row.id] })), keyClashes, wasScanned: false }

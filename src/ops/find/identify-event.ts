@@ -170,7 +170,7 @@ async function matchLedgersAndUnsentRows(system: CheckedSystem, query: Query): P
   const { found: inLedgers } = await searchLedgers(system, trackKeyAndMatch(query), query.search)
   const rows = await searchIndex(system, (row) => {
     query.keys.addIndexed(row)
-    // Older GSIs do not project `id`, so such a row must be read to find out.
+    // Some GSIs do not project `id`, so such a row must be read to find out.
     return row.id === undefined || isMatch({ id: row.id }, query)
   })
 

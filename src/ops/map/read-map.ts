@@ -181,8 +181,8 @@ function ownerOf({ consumers, others }: Wiring, row: SampledRow): WiredConsumer 
 }
 
 /**
- * Reads the routes from the relay's environment variables. This is the fallback for older sweepers, which do not store
- * the routes in the table.
+ * Reads the routes from the relay's environment variables. This is the fallback for an outbox whose sweeper has not
+ * stored the routes in the table.
  */
 async function readRelayRoutes(deployment: ReadDeployment, unchecked: SkippedChecks): Promise<Wiring['routes']> {
   try {
@@ -303,7 +303,7 @@ function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly Map
     .filter((manifest) => newestFirst.find(({ name }) => name === manifest.name) === manifest)
     .map((manifest): MappedConsumer => ({ ...consumerFromOutline(manifest), kind: 'worker', detail: 'a worker' }))
 
-  const older = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
+  const unrecorded = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
     .filter(([name]) => !others.some((one) => one.name === name))
     .map(
       ([name, own]): MappedConsumer => ({
@@ -316,7 +316,7 @@ function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly Map
       }),
     )
 
-  return [...known, ...older].sort((a, b) => a.name.localeCompare(b.name))
+  return [...known, ...unrecorded].sort((a, b) => a.name.localeCompare(b.name))
 }
 
 function describeRoutes(routes: readonly RouteOutline[]): string {

@@ -12,8 +12,7 @@ import type { RepairCounts, UnrepairedReason } from './repair.ts'
 
 const UNKNOWN = {
   'other-destination': 'went to a bus or topic, or to no known consumer',
-  'not-recorded':
-    'are not sent to all destinations yet, or the relay has not stored where they went: it is an older one, or its log says why',
+  'not-recorded': 'are not sent to all destinations yet, or the relay has not stored where they went: see its log',
   except: 'are for a consumer in --except',
   denied: 'are in a ledger to which access is denied',
   'too-old': 'are older than the ledger remembers',

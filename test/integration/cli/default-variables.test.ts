@@ -52,35 +52,35 @@ async function runIn(shell: Shell, argv: readonly string[]) {
 
 const REGION = { AWS_DEFAULT_REGION: 'us-west-2' }
 const PROFILE = { AWS_DEFAULT_PROFILE: 'test' }
-const ABOUT_REGION = /^AWS_DEFAULT_REGION is ignored, so the Region is eu-west-\d\. .* --region us-west-2\n$/
-const ABOUT_PROFILE = /^AWS_DEFAULT_PROFILE is ignored.* --profile test\n$/
+const ABOUT_REGION = /AWS_DEFAULT_REGION is us-west-2, .* Add --region us-west-2 or --region eu-west-\d\./
+const ABOUT_PROFILE = /ignores AWS_DEFAULT_PROFILE.* Add --profile test,/
 
-it.each<[Shell, Shell, string[], string, RegExp]>([
-  [REGION, {}, [], 'DEFAULT eu-west-1', ABOUT_REGION],
-  [REGION, {}, ['--profile', 'test'], 'TEST eu-west-2', ABOUT_REGION],
-  [REGION, { AWS_PROFILE: 'test' }, [], 'TEST eu-west-2', ABOUT_REGION],
-  [REGION, {}, ['--region', 'us-west-2'], 'DEFAULT us-west-2', /^$/],
-  [REGION, { AWS_REGION: 'eu-west-3' }, [], 'DEFAULT eu-west-3', /^$/],
-  [{ AWS_DEFAULT_REGION: 'eu-west-1' }, {}, [], 'DEFAULT eu-west-1', /^$/],
-  [PROFILE, {}, [], 'DEFAULT eu-west-1', ABOUT_PROFILE],
-  [PROFILE, { AWS_REGION: 'eu-west-3' }, [], 'DEFAULT eu-west-3', ABOUT_PROFILE],
-  [PROFILE, {}, ['--profile', 'test'], 'TEST eu-west-2', /^$/],
-  [PROFILE, { AWS_PROFILE: 'default' }, [], 'DEFAULT eu-west-1', /^$/],
-  [PROFILE, KEYS, [], 'SHELL eu-west-1', /^AWS_DEFAULT_PROFILE is ignored.* --region\.\n$/],
-  [PROFILE, KEYS, ['--region', 'eu-west-2'], 'SHELL eu-west-2', /^$/],
-  [{ AWS_DEFAULT_PROFILE: 'default' }, {}, [], 'DEFAULT eu-west-1', /^$/],
-  [{ AWS_DEFAULT_PROFILE: '', AWS_DEFAULT_REGION: '' }, {}, [], 'DEFAULT eu-west-1', /^$/],
-])(
-  'adding %j to the shell %j changes at most stderr, with the flags %j',
-  async (added, shell, flags, signer, warning) => {
-    const without = await runIn(shell, [...LIST, ...flags])
-    expect(without).toMatchObject({ code: EXIT.ok, err: '', signers: [signer] })
-    expect(await runIn({ ...shell, ...added }, [...LIST, ...flags])).toEqual({
-      ...without,
-      err: expect.stringMatching(warning),
-    })
-  },
-)
+it.each<[Shell, string[], RegExp]>([
+  [REGION, [], ABOUT_REGION],
+  [REGION, ['--profile', 'test'], ABOUT_REGION],
+  [{ ...REGION, AWS_PROFILE: 'test' }, [], ABOUT_REGION],
+  [PROFILE, [], ABOUT_PROFILE],
+  [{ ...PROFILE, AWS_REGION: 'eu-west-3' }, [], ABOUT_PROFILE],
+  [{ ...PROFILE, ...KEYS }, [], /ignores AWS_DEFAULT_PROFILE.* Add --region\./],
+])('the CLI sends no request in the shell %j, with the flags %j', async (shell, flags, advice) => {
+  const { code, signers, err } = await runIn(shell, [...LIST, ...flags])
+  expect({ code, signers }).toEqual({ code: EXIT.refused, signers: [] })
+  expect(err.replaceAll(/\s+/g, ' ')).toMatch(advice)
+})
+
+it.each<[Shell, string[], string]>([
+  [REGION, ['--region', 'us-west-2'], 'DEFAULT us-west-2'],
+  [REGION, ['--region', 'eu-west-1'], 'DEFAULT eu-west-1'],
+  [{ ...REGION, AWS_REGION: 'eu-west-3' }, [], 'DEFAULT eu-west-3'],
+  [{ AWS_DEFAULT_REGION: 'eu-west-1' }, [], 'DEFAULT eu-west-1'],
+  [PROFILE, ['--profile', 'test'], 'TEST eu-west-2'],
+  [{ ...PROFILE, AWS_PROFILE: 'default' }, [], 'DEFAULT eu-west-1'],
+  [{ ...PROFILE, ...KEYS }, ['--region', 'eu-west-2'], 'SHELL eu-west-2'],
+  [{ AWS_DEFAULT_PROFILE: 'default' }, [], 'DEFAULT eu-west-1'],
+  [{ AWS_DEFAULT_PROFILE: '', AWS_DEFAULT_REGION: '' }, [], 'DEFAULT eu-west-1'],
+])('the CLI runs in the shell %j, with the flags %j', async (shell, flags, signer) => {
+  expect(await runIn(shell, [...LIST, ...flags])).toMatchObject({ code: EXIT.ok, err: '', signers: [signer] })
+})
 
 it.each([[LIST], [['status']], [['map']], [['install', '--yes']]])(
   '%j uses AWS_DEFAULT_REGION only if nothing else sets a Region',
@@ -90,11 +90,11 @@ it.each([[LIST], [['status']], [['map']], [['install', '--yes']]])(
     expect(await inProfile('nowhere', {})).toMatchObject({ signers: [], err: expect.stringContaining('No Region') })
     expect(await inProfile('nowhere', REGION)).toMatchObject({
       signers: ['NOWHERE us-west-2'],
-      err: expect.not.stringContaining('ignored'),
+      err: expect.not.stringContaining('AWS_DEFAULT_REGION'),
     })
     expect(await inProfile('test', REGION)).toMatchObject({
-      signers: ['TEST eu-west-2'],
-      err: expect.stringContaining('AWS_DEFAULT_REGION is ignored'),
+      signers: [],
+      err: expect.stringContaining('AWS_DEFAULT_REGION is us-west-2'),
     })
     expect(await inProfile('mistyped', REGION)).toMatchObject({
       signers: [],

@@ -271,14 +271,14 @@ it('`doctor` finds a stopped verifier through the alarm that the constructs depl
 })
 
 it.each(['AccessDeniedException', 'InvalidParameterValueException'])(
-  '`doctor --strict` passes with one note if reading the reserved concurrency fails with %s',
+  '`doctor --strict` fails with one finding if reading the reserved concurrency fails with %s',
   async (error) => {
     const { lambda } = await deploy(2)
     serveAlarms()
     lambda.concurrencyError = error
     const { code, out } = await doctor('--strict')
-    expect(code).toBe(EXIT.ok)
-    expect(out.replaceAll(/\s+/g, ' ')).toContain(`concurrency of 2 functions could not be checked (${error}) (note)`)
+    expect(code).toBe(EXIT.incomplete)
+    expect(out.replaceAll(/\s+/g, ' ')).toContain(`concurrency of 2 functions could not be checked (${error})`)
     expect(out).toContain('lambda:GetFunctionConcurrency')
   },
 )

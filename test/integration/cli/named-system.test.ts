@@ -67,6 +67,15 @@ it.each(['', ' '])('an empty name of the system (%j) selects nothing, and the er
   expect(await dead()).toEqual([])
 })
 
+it('rejects --with-consumer if no consumer is left out without it', async () => {
+  const { dead } = await openAccount({ stages: ['Blue'] })
+  expect(await type(`discard --all --reason test --yes ${BLUE} ${WITH_BLUE}`)).toMatchObject({
+    code: EXIT.refused,
+    err: expect.stringContaining('Remove --with-consumer'),
+  })
+  expect(await dead()).toHaveLength(3)
+})
+
 it('`redrive --as` exits with 0 if it leaves its own dead letter, although another stage has a consumer of that name', async () => {
   const handlers = ['pay', 'charge'].map((name) => on('order.placed', name, () => Promise.reject(permanentError('no'))))
   const world = await startSystemWithCli(engine.client, { shop: { handlers }, green: { handlers: [fail] } })

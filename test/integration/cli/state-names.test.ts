@@ -91,14 +91,16 @@ it("the console gives a state the same name on the event's page, and in both lis
   expect((await listTimers(system)).events).toMatchObject([{ stateName: 'scheduled' }])
 })
 
-it('`list --state` accepts `waiting` as a legacy alias of `scheduled`', async () => {
+it('`list --state` takes `scheduled`, and rejects the ambiguous `waiting`', async () => {
   const { system, type, ids } = await openStates()
   const [scheduled, waiting] = [await type('list --state scheduled'), await type('list --state waiting')]
   expect(scheduled).toEqual({ code: EXIT.ok, out: expect.stringContaining(ids.scheduled), err: '' })
-  expect(waiting).toEqual({ ...scheduled, err: expect.stringMatching(/--state scheduled.*--state retrying/) })
+  expect(waiting).toMatchObject({
+    code: EXIT.refused,
+    err: expect.stringMatching(/--state\s+scheduled.*--state\s+retrying/s),
+  })
   const rows = [{ id: ids.scheduled, state: 'waiting' }]
-  for (const flags of ['scheduled', 'waiting', 'waiting --state scheduled'])
-    expect(JSON.parse((await type(`list --json --state ${flags}`)).out)).toMatchObject({ rows })
+  expect(JSON.parse((await type('list --json --state scheduled')).out)).toMatchObject({ rows })
   expect(await listRows(system, { state: 'scheduled' })).toMatchObject({ rows })
   expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ waiting: 1 })
 })

@@ -85,11 +85,11 @@ describe('repeatable filter flags such as --type and --group', () => {
     await write({ type: 'a' })
     await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
     const { rows, items } = await json(
-      'list --state pending --state waiting --state retrying --handler shop/one --handler shop/two',
+      'list --state pending --state scheduled --state retrying --handler shop/one --handler shop/two',
     )
     expect(rows).toMatchObject([{ state: 'pending' }, { state: 'waiting' }])
     expect(items).toHaveLength(8)
-    expect((await type('list --state pending --state waiting')).out).toMatch(/^State pending:\n.*State scheduled:\n/s)
+    expect((await type('list --state pending --state scheduled')).out).toMatch(/^State pending:\n.*State scheduled:\n/s)
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)
   })
 

@@ -27,8 +27,7 @@ export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Pr
 
 /**
  * Reads how long outbox rows are kept after they are relayed, in seconds. The sweeper records this setting in its
- * heartbeat item. Falls back to the default if there is no such record, as with older sweepers, or an outbox that has
- * only workers.
+ * heartbeat item. Falls back to the default if there is no such record, as with an outbox that has only workers.
  */
 export async function readKeepSeconds(system: CheckedSystem): Promise<number> {
   const told = (await readHeartbeats(system)).flatMap(({ keepSeconds }) => keepSeconds ?? [])
