@@ -1,8 +1,8 @@
 import { isText, omitUndefined } from '../base/members.ts'
 import { checkOptions, invalidSetting } from '../base/options.ts'
 import { isFifo } from '../base/queue-urls.ts'
-import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import { messageGroupId } from '../table/row.ts'
 import { destinationHash, queueHash } from '../table/sent.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 
@@ -277,8 +277,6 @@ function namesOf(path: string, value: string | readonly string[]): ReadonlySet<s
   throw invalidSetting(path, 'must be a non-empty string, or an array of them')
 }
 
-const GROUP_ID = /^[\x21-\x7e]{1,128}$/
-
 /**
  * Builds the outgoing message for a row, with the stored body unchanged.
  *
@@ -289,7 +287,7 @@ export function outgoingMessage(row: PendingRow): OutgoingMessage {
   const { id, redrives, group = id, source, type, note } = row
   return {
     deduplicationId: redrives === 0 ? id : `${id}-r${redrives}`,
-    groupId: GROUP_ID.test(group) ? group : `h-${sha256(group)}`,
+    groupId: messageGroupId(group),
     // A getter, so that a gzipped body is decompressed only when it is actually sent.
     get body() {
       return row.body

@@ -84,7 +84,11 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
  * waiting behind it. `letter` is the event's SQS message, as saved in the ledger. If the message exists but the ledger
  * `row` is gone, we cannot tell whether the handler finished the event.
  */
-export type HeldEvent = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
+export type HeldEvent = LedgerKey & {
+  readonly position: number
+  readonly row: LedgerRow | undefined
+  readonly letter: Letter | undefined
+}
 
 /**
  * Reads one event from the list of a group's events that wait behind a dead letter. `hold` is the list's id. Returns
@@ -98,7 +102,7 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
   const [item = {}, first] = await readItems(table, [ledgerRowKey(key), partKey(key, 0)])
   const row = parseLedgerRow(item)
   if (row !== undefined && (row.hold !== hold || row.position !== position)) return undefined
-  return { ...key, row, letter: await wholeLetter(table, key, first) }
+  return { ...key, position, row, letter: await wholeLetter(table, key, first) }
 }
 
 /**

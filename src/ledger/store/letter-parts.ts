@@ -18,6 +18,9 @@ export type RowSnapshot = LedgerKey & { readonly row?: LedgerRow | undefined; re
 export const unsetAttributes = (...names: readonly string[]): Item =>
   Object.fromEntries(names.map((name) => [name, undefined]))
 
+/** The attributes that take a row out of its hold. */
+export const OUTSIDE_HOLD: Item = unsetAttributes('hold', 'position', 'again')
+
 /** Returns the ledger retention period of the consumer that wrote this row, in seconds. */
 function retentionSecondsOf(row: LedgerRow | undefined): number {
   if (row?.keep !== undefined) return row.keep
@@ -103,7 +106,7 @@ export function toMessageDeleted(
   now: number,
   set: Item = {},
 ): readonly [ItemChange, ...ItemChange[]] {
-  const gone = unsetAttributes('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
+  const gone = { ...unsetAttributes('letter', 'queue', ...OPEN_KEYS), ...OUTSIDE_HOLD }
   const { keepUntil = 0 } = found.row ?? {}
   const keep = retentionSecondsOf(found.row)
   const kept =

@@ -69,7 +69,7 @@ export function createRedrive(
   sentIds?: Set<string>,
 ): ResolveLetters {
   const sendInOrder = createOrderedSend(sentIds)
-  const redrive: Redrive = { system, act, as, warnings, sendInOrder, stuckGroups: new Set() }
+  const redrive: Redrive = { system, act, as, warnings, sendInOrder, stuckGroups: new Set(), moves: new Map() }
   return (targets) => redriveBatch(redrive, targets)
 }
 

@@ -1,0 +1,106 @@
+import { type ClaimRequest, idAfterCollision } from '../claim/decide-claim.ts'
+import {
+  type Hold,
+  handlerHoldId,
+  holdKey,
+  type Item,
+  type LedgerTable,
+  ledgerRowKey,
+  parseHold,
+  sharedHoldId,
+  tombstoneKey,
+} from '../format/items.ts'
+import { type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
+import type { Letter } from '../format/letter.ts'
+import { isTombstone, readHold, readItems } from '../store/dynamo-reads.ts'
+import { changeHold, type ItemChange, KEEP_SECONDS, toSeconds } from '../store/dynamo-transactions.ts'
+
+/*
+ * Which hold applies to an event and a handler? The first rule that applies decides.
+ *
+ *   1. Its ledger row names a hold.                                          that hold
+ *   2. The handler's own item is a hold of 0.16, and is not empty.           that item
+ *   3. The handler's own item points to a hold that is not empty (`via`).    that hold
+ *   4. Otherwise.                                                            the hold of the consumer and its queue
+ *
+ * Rules 1 and 3 differ from rule 4 only after the handler was renamed, or has moved to another queue. Without them, its
+ * new events would overtake its parked ones.
+ */
+
+export type MessageGroup = Pick<Letter, 'queueArn' | 'groupId'>
+
+export type LetterRequest = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
+
+export type RowAndHold = LetterRequest & {
+  readonly row: LedgerRow | undefined
+  readonly hold: Hold
+  readonly forgotten: boolean
+  /** The write that lets the handler's own item point to `hold`. Empty if it already does. */
+  readonly pointing: readonly ItemChange[]
+}
+
+type Pointer = { readonly via?: string; readonly expires?: number }
+
+const isEmpty = ({ head, tail }: Hold): boolean => head >= tail
+
+/** Reads an event's ledger row and its hold, normally with one request. */
+export async function findHold(table: LedgerTable, wanted: LetterRequest, group: MessageGroup): Promise<RowAndHold> {
+  const sharedId = sharedHoldId(wanted.name, group)
+  const ownId = handlerHoldId(wanted.name, group.groupId)
+  const keys = [ledgerRowKey(wanted), tombstoneKey(wanted.id), holdKey(sharedId), holdKey(ownId)]
+  const [item = {}, stone, sharedItem, ownItem = {}] = await readItems(table, keys)
+  const row = parseLedgerRow(item)
+  const id = idAfterCollision(row, wanted, table.clock.now())
+  if (id !== undefined) return findHold(table, { ...wanted, id }, group)
+
+  const shared = parseHold(sharedId, sharedItem)
+  const own = parseHold(ownId, ownItem)
+  const pointer: Pointer = ownItem
+  const read = async (holdId: string): Promise<Hold> =>
+    [shared, own].find((one) => one.id === holdId) ?? readHold(table, holdId)
+  const choose = async (): Promise<Hold> => {
+    if (row?.hold !== undefined) return read(row.hold)
+    if (!isEmpty(own)) return own
+    const pointedTo = await read(pointer.via ?? sharedId)
+    return isEmpty(pointedTo) ? shared : pointedTo
+  }
+
+  const hold = await choose()
+  return { ...wanted, row, hold, forgotten: isTombstone(stone), pointing: toPointer(table, own, pointer, hold) }
+}
+
+/** A pointer has the TTL of an empty hold, and is renewed when half of that time has passed. */
+function toPointer(
+  { clock }: LedgerTable,
+  own: Hold,
+  { via, expires = 0 }: Pointer,
+  hold: Hold,
+): readonly ItemChange[] {
+  const isCurrent = via === hold.id && expires > toSeconds(clock.now()) + KEEP_SECONDS / 2
+  if (isCurrent || hold.id === own.id || !isEmpty(own)) return []
+
+  const change = changeHold(own, { token: clock.id() }, clock.now())
+  return [{ ...change, set: { ...change.set, via: hold.id } }]
+}
+
+/**
+ * Tells for each group whether a new event of the handlers `names` would find no hold. It takes one request, so it
+ * does not follow a pointer to another hold, and answers false there.
+ */
+export async function areFree(
+  table: LedgerTable,
+  groups: readonly (MessageGroup & { readonly names: readonly string[] })[],
+): Promise<readonly boolean[]> {
+  const asked = groups.map(({ names, ...group }) =>
+    names.map((name) => ({ sharedId: sharedHoldId(name, group), ownId: handlerHoldId(name, group.groupId) })),
+  )
+  const ids = asked.flat().flatMap(({ sharedId, ownId }) => [sharedId, ownId])
+  const read = await readItems(table, ids.map(holdKey))
+  const items = new Map<string, Item | undefined>(ids.map((id, n) => [id, read[n]]))
+
+  const isFree = (id: string, sharedId: string): boolean => {
+    const { via = sharedId }: Pointer = items.get(id) ?? {}
+    return via === sharedId && isEmpty(parseHold(id, items.get(id)))
+  }
+  return asked.map((some) => some.every(({ sharedId, ownId }) => isFree(sharedId, sharedId) && isFree(ownId, sharedId)))
+}
