@@ -2,9 +2,9 @@ import type { JobOutcome, MessageContext } from './run-job.ts'
 
 /*
  * After 1,000 receives, the queue's redrive policy moves a message to the DLQ without involving the consumer. The
- * message would then not be saved in the ledger. With `onDeadLetter: 'hold'`, the events that wait in the ledger would
- * also lose the message that triggers them. So the consumer dead-letters an unfinished event itself shortly before
- * that.
+ * message would then not be saved in the ledger. In a held group, the parked events would also lose the message that
+ * runs them. So the consumer dead-letters an unfinished event itself shortly before that, or hands a release over to a
+ * new message (`hold.ts`).
  */
 
 const MAX_RECEIVES = 1000

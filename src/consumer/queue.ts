@@ -39,6 +39,10 @@ export type ConsumerQueue = {
   readonly urlOf?: (queueArn: string) => string
   /** Sends a copy of a failed message to the dead-letter queue. */
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
+  /** Whether the dead-letter queue has a message, so that its alarm is on. False if SQS does not tell. */
+  readonly hasDeadLetters?: () => Promise<boolean>
+  /** Sends a parked event to the consumer's own FIFO queue. Without this method, a long release needs another redrive. */
+  readonly send?: (queueArn: string, message: DeadLetterCopy) => Promise<DeadLetterOutcome>
 }
 
 export type VisibilityEntry = {

@@ -2,6 +2,7 @@ import {
   type BatchResultErrorEntry,
   ChangeMessageVisibilityBatchCommand,
   DeleteMessageBatchCommand,
+  GetQueueAttributesCommand,
   SendMessageCommand,
   type SQSClient,
 } from '@aws-sdk/client-sqs'
@@ -12,7 +13,7 @@ import { checkQueuePair, checkQueueUrl, isFifo } from '../base/queue-urls.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import { toAttributes } from '../message/attributes.ts'
-import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
+import type { ConsumerQueue, DeadLetterCopy, DeadLetterOutcome, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {
   /**
@@ -36,6 +37,9 @@ const DEAD_LETTERS = {
   example: 'https://sqs.invalid/0/dead-letters',
 }
 
+/** A command hides the messages that it reads, so those in flight count too. */
+const COUNTS = ['ApproximateNumberOfMessages', 'ApproximateNumberOfMessagesNotVisible'] as const
+
 type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry & { readonly Id: string })[] }
 
 /** Connects a consumer to its SQS queue and its dead-letter queue. */
@@ -51,7 +55,6 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
   checkClient('client', client, 'SQS')
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
   checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
-  const fifo = isFifo(deadLetterQueueUrl)
 
   const urlOf = (queueArn: string): string => queueUrl ?? queueUrlFromArn(deadLetterQueueUrl, queueArn)
 
@@ -76,6 +79,23 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
     }
   }
 
+  const sendTo = async (QueueUrl: string, message: DeadLetterCopy): Promise<DeadLetterOutcome> => {
+    const { body, groupId, deduplicationId, attributes } = message
+    try {
+      await client.send(
+        new SendMessageCommand({
+          QueueUrl,
+          MessageBody: body,
+          MessageAttributes: toAttributes(attributes),
+          ...(isFifo(QueueUrl) ? { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId } : {}),
+        }),
+      )
+      return { status: 'sent' }
+    } catch (error) {
+      return { status: 'failed', reason: errorName(error) }
+    }
+  }
+
   return {
     urlOf,
     setVisibility: (queueArn, entries) =>
@@ -90,21 +110,17 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
         receiptHandles.map((ReceiptHandle) => ({ ReceiptHandle })),
         (input) => client.send(new DeleteMessageBatchCommand(input)),
       ),
-    deadLetter: async ({ body, groupId, deduplicationId, attributes }) => {
+    deadLetter: (copy) => sendTo(deadLetterQueueUrl, copy),
+    hasDeadLetters: async () => {
       try {
-        await client.send(
-          new SendMessageCommand({
-            QueueUrl: deadLetterQueueUrl,
-            MessageBody: body,
-            MessageAttributes: toAttributes(attributes),
-            ...(fifo ? { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId } : {}),
-          }),
-        )
-        return { status: 'sent' }
-      } catch (error) {
-        return { status: 'failed', reason: errorName(error) }
+        const request = new GetQueueAttributesCommand({ QueueUrl: deadLetterQueueUrl, AttributeNames: [...COUNTS] })
+        const { Attributes = {} } = await client.send(request)
+        return COUNTS.some((name) => Number(Attributes[name]) > 0)
+      } catch {
+        return false
       }
     },
+    send: (queueArn, message) => sendTo(urlOf(queueArn), message),
   }
 }
 

@@ -110,12 +110,17 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
  * that is the dead letter itself, which is at the front of the group's waiting list.
  */
 export async function firstInHold(table: LedgerTable, hold: string): Promise<HeldEvent | undefined> {
+  for await (const held of unfinishedInHold(table, hold)) return held
+  return undefined
+}
+
+/** Yields the unfinished events of a hold in order, and reads each one only when it is needed. */
+export async function* unfinishedInHold(table: LedgerTable, hold: string): AsyncGenerator<HeldEvent> {
   const { head, tail } = await readHold(table, hold)
   for (let position = head; position < tail; position++) {
     const held = await readPosition(table, hold, position)
-    if (held?.letter !== undefined && !isDone(held.row)) return held
+    if (held?.letter !== undefined && !isDone(held.row)) yield held
   }
-  return undefined
 }
 
 /** Yields the pages of a query, and reads the next one only when it is needed. */
