@@ -42,10 +42,10 @@ describe.each<[string, (shop: WiredShop) => WireFault]>([
       },
       async (shop, where) => {
         expect(shop.runs, where).toEqual(shop.runs.toSorted())
-        expect(shop.done, where).toContain('pay 2')
+        expect(shop.done, where).toEqual([])
         expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
         shop.deadLetters.purge()
-        expect(await shop.listed(), where).toEqual(['1 dead'])
+        expect(await shop.listed(), where).toEqual(['1 dead', '2 parked'])
         expect(
           shop.rows.items().filter(({ status }) => status?.S === 'dead'),
           where,
@@ -184,7 +184,7 @@ describe('follow-up events during a replay', () => {
   })
 
   it('are written if the handler had never succeeded for that event', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: { onDeadLetter: 'continue' } })
     await shop.order([1], 'g')
     shop.handle = followUp
     await replay(shop.system, REPLAY)

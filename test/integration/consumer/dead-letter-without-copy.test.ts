@@ -12,7 +12,7 @@ const alarms = ({ consumer, operator }: WiredShop) => [...consumer.requests, ...
  * Sends three events of one group. The first becomes a dead letter, and sending its copy to the DLQ fails with `error`.
  */
 async function open(error = 'AccessDenied', options?: Parameters<typeof openWiredShop>[0]) {
-  const shop = openWiredShop(options)
+  const shop = openWiredShop({ handler: { onDeadLetter: 'continue' }, ...options })
   shop.handle = (run) => run.event.key === '1' && fail(run)
   const allow = shop.consumer.always(asks('SendMessage'), refused(error))
   await shop.order([1, 2, 3], 'g')
@@ -82,8 +82,8 @@ describe('when sending a dead letter to the DLQ fails', () => {
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })
 
-  it("the `onDeadLetter: hold` option blocks the group's later events as usual", async () => {
-    const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
+  it('a handler with the default options holds its group as usual', async () => {
+    const shop = await open('AccessDenied', { handler: {} })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')
     expect(await shop.listed()).toEqual(['1 dead', '2 parked', '3 parked', '4 parked'])

@@ -103,7 +103,7 @@ describe('by default, a dead letter holds its group', () => {
 
   it('also if the schema rejects the event', async () => {
     const shop = openWiredShop()
-    const Placed = defineEvent({ source: 'shop', type: 'order.placed', schema: z.number() })
+    const Placed = defineEvent({ type: 'order.placed', schema: z.number() })
     shop.deploy({ handlers: [on(Placed, 'pay', () => {})] })
     await shop.write({ key: '1', group: 'g', data: 'no number' })
     await shop.write({ key: '2', group: 'g', data: 2 })
@@ -163,7 +163,11 @@ describe('a held group is released', () => {
     await redrive(shop.system, { ...ANN, select: { ids: [ids[0]] } })
     await shop.run()
     expect(doneBy(shop, 'ship')).toEqual(upTo(11))
-    expect(await shop.listed()).toEqual(upTo(11).map((n) => `${n} dead`).sort())
+    expect(await shop.listed()).toEqual(
+      upTo(11)
+        .map((n) => `${n} dead`)
+        .sort(),
+    )
   })
 
   it('by one discard', async () => {

@@ -250,7 +250,10 @@ describe('a duplicate or redelivered SQS message', () => {
 })
 
 it.for<[string, (shop: OrderedGroup) => unknown]>([
-  ['for a handler with `onDeadLetter: hold`', (shop) => shop.deploy({ handler: { onDeadLetter: 'hold' } })],
+  [
+    'if it could not read whether the group is held',
+    (shop) => shop.consumer.once(asks('BatchGetItem', '! hold'), refused('ValidationException')),
+  ],
   [
     'for a paused handler',
     (shop) => {
@@ -282,6 +285,7 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
   [
     'for a redriven message',
     async (shop) => {
+      shop.deploy({ handler: { onDeadLetter: 'continue' } })
       shop.handle = fail
       await shop.deliver()
       expect(shop.moveCopies()).toBe(2)

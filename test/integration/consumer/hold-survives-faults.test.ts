@@ -20,7 +20,7 @@ describe('a duplicate of a dead letter from before `onDeadLetter: hold` was enab
     ['the built-in ledger', false],
     ['a custom ledger', true],
   ])('does not block its group if %s recorded the failure', async (_, withoutLetters) => {
-    const shop = openWiredShop({ withoutLetters })
+    const shop = openWiredShop({ withoutLetters, handler: { onDeadLetter: 'continue' } })
     const [old] = await shop.order([1], 'g')
     shop.deploy({ ...HOLDING, withoutLetters: false })
     const [head] = await shop.order([2], 'g')
@@ -152,10 +152,10 @@ describe('the DLQ message of a blocked group', () => {
     return shop.deadLetters.depth().visible
   }
 
-  it('is resent at most once a week as new events of the group arrive', async () => {
+  it('is resent at most once an hour as new events of the group arrive, if it was purged', async () => {
     const shop = await held([1])
     const counts = []
-    for (const [n, days] of [6, 2, 6, 2].entries()) counts.push(await copiesAfter(shop, days * DAY, n + 2))
+    for (const [n, minutes] of [50, 20, 50, 20].entries()) counts.push(await copiesAfter(shop, minutes * MINUTE, n + 2))
     expect(counts).toEqual([0, 1, 0, 1])
   })
 

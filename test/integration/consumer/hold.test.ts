@@ -216,13 +216,12 @@ describe('when a dead letter blocks its group', () => {
     expect(prices).toEqual([2, 3, 4])
   })
 
-  it("the group's events can still be redriven after `onDeadLetter: hold` is removed", async () => {
-    const { kit, prices, handle, deliver, fix, states, key } = setup()
+  it("the group's events follow the redrive after the handler has got `onDeadLetter: continue`", async () => {
+    const { kit, prices, handle, deliver, fix, states } = setup()
     await deliver(2, 3)
-    kit.deploy({ handlers: [on('order.placed', 'pay', handle)] })
+    kit.deploy({ handlers: [on('order.placed', 'pay', handle, { onDeadLetter: 'continue' })] })
     await fix()
-    await kit.sendLetter(key(3), 0)
-    await kit.drain()
+    expect(prices).toEqual([2, 3])
     kit.deploy()
     await deliver(4)
     expect(prices).toEqual([2, 3, 4])
@@ -316,7 +315,9 @@ describe("the option `onDeadLetter: 'hold'`", () => {
   it('is rejected if misspelled, or if the handler configuration cannot support it', () => {
     const { kit, handle, handler } = setup()
     expect(() => on('a', 'b', handle, { onDeadLetter: 'park' as never })).toThrow('"continue" or "hold"')
-    expect(() => kit.deploy({ handlers: [handler, on('other', 'pay', handle)] })).toThrow('handlers[1] needs')
+    expect(() => kit.deploy({ handlers: [handler, on('other', 'pay', handle, { onDeadLetter: 'continue' })] })).toThrow(
+      'handlers[1] needs',
+    )
   })
 
   it('has no effect on an event without a group', async () => {

@@ -83,7 +83,7 @@ describe("an event skipped by a handler's `when` filter", () => {
   })
 
   it('causes no out-of-order warning when an earlier event in its group is redriven', async () => {
-    const shop = open(({ key }) => key !== '2')
+    const shop = open(({ key }) => key !== '2', { onDeadLetter: 'continue' })
     shop.failOnly('pay 1')
     const seen: unknown[] = []
     for (const keys of [[1, 2], [3]]) {

@@ -31,10 +31,11 @@ async function open(handle: HandleFunction = () => {}) {
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const handled: Event[] = []
   const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
-  const note = on('t', 'note', (event, ctx) => {
+  const record: HandleFunction = (event, ctx) => {
     handled.push(event)
     return handle(event, ctx)
-  })
+  }
+  const note = on('t', 'note', record, { onDeadLetter: 'continue' })
   const consumer = { name: 'shop', handlers: [note], logger }
   return { aws, handled, logger, consumer, outbox: createOutbox() }
 }
