@@ -113,7 +113,7 @@ describe('a frozen consumer that resumes after another process has taken over it
 
 it.each([
   ['the built-in ledger', false],
-  ['a custom ledger', true],
+  ['a ledger that stores no dead letters', true],
 ])(
   'with %s, an event is dead-lettered only after the claim of its crashed attempt is revoked',
   async (_, withoutLetters) => {

@@ -18,7 +18,7 @@ const HOLDING = { handler: { onDeadLetter: 'hold' } } as const
 describe('a duplicate of a dead letter from before `onDeadLetter: hold` was enabled', () => {
   it.each([
     ['the built-in ledger', false],
-    ['a custom ledger', true],
+    ['a ledger that stores no dead letters', true],
   ])('does not block its group if %s recorded the failure', async (_, withoutLetters) => {
     const shop = openWiredShop({ withoutLetters, handler: { onDeadLetter: 'continue' } })
     const [old] = await shop.order([1], 'g')

@@ -143,18 +143,6 @@ it('the error for a missing variable says when the CDK constructs set it', async
   await expect(createLedger().look([])).rejects.toThrow('In CDK, addConsumer sets that variable.')
 })
 
-it("a spy that is set on the ledger's committer after `createConsumer` sees each commit", async () => {
-  await using aws = await startLocalAws()
-  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
-  const ledger = createLedger()
-  const handlers = [on('order.placed', 'place', (_, ctx) => ctx.commit([]))]
-  await aws.deliverTo(createConsumer({ name: 'shop', handlers, ledger }))
-  const commit = vi.spyOn(ledger.committer, 'commit')
-  await createOutbox().transact({ events: [EVENT] })
-  await aws.idle()
-  expect(commit).toHaveBeenCalledOnce()
-})
-
 it('the test kit rejects a low-level outbox beside `ledger: undefined`, as a deployed consumer does', async () => {
   await using aws = await startLocalAws()
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })

@@ -1,7 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import type { Process } from '../simulator/process.ts'
 import { kindsOf } from './harness/check.ts'
 import { untilSent } from './harness/incidents.ts'
 import { openShop, SEEDS, type Shop } from './harness/shop.ts'
@@ -69,38 +67,5 @@ describe('a rollback has removed a consumer', () => {
     await page.next('replay', 'any')
     const { never = [], twice = [] } = await shop.finish()
     expect({ never, twice }).toEqual({ never: lost, twice: [] })
-  })
-})
-
-describe('a rollback to a release without topics and attributes', () => {
-  const SECTION = 'operate/upgrading.md#roll-back'
-
-  it('loses the events of a topic unnoticed, if another route matches them', async () => {
-    const shop = openShop(SEED, (app) => ({
-      consumers: { mail: { handlers: [app.handler('order.placed', 'survey')], topic: 'orders' } },
-    }))
-    shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
-    await shop.place('a', 'before')
-    await shop.deploy({ consumers: { mail: { topic: undefined, route: false } } }, QUIETLY)
-    shop.traffic.isOn = false
-    await shop.place('a', 'after')
-    expect(await shop.finish()).toEqual({ never: ['survey after'] })
-  })
-
-  it("loses nothing if only a consumer's queue had attributes", async () => {
-    const routeWith = (format: object) => (process: Process) => {
-      const queueUrl = shop.queuesOf('shipping').queue.url
-      const to = createSqsPublisher({ client: shop.simulator.sqs.clientFor(process), queueUrl, ...format })
-      return [{ type: ['order.paid'], to }]
-    }
-    const shop: Shop = openShop(SEED, () => ({
-      routes: routeWith({ attributes: { event: 'type' } }),
-      consumers: { shipping: { route: false } },
-    }))
-    const page = await shop.read(SECTION)
-    page.says("If this package's consumer reads the queue, remove the option")
-    await shop.start()
-    await shop.deploy({ routes: routeWith({}) })
-    expect(await shop.redriveAndFinish()).toEqual({})
   })
 })

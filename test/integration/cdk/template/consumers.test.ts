@@ -432,7 +432,7 @@ it('`template` warns of a missing outbox only if the ledger is not the default',
   const mail = options('mail', [], { handlers: [{ name: 'send', types: ['a'], emits: ['a'] }] })
   const code = `import { createLedger } from '${new URL('../../../../src/consumer/index.ts', import.meta.url)}'
     export const mail = { ...${mail}, ledger: createLedger() }
-    export const patched = { ...mail, name: 'patched', ledger: Object.assign(createLedger(), { claim() {} }) }`
+    export const copied = { ...mail, name: 'copied', ledger: { ...createLedger({ tableName: 'ledger' }) } }`
   const { err } = await write([await source('default-ledger.mts', code)])
-  expect(gapsIn([err])).toEqual([expect.stringContaining('The options of patched have a `ledger`')])
+  expect(gapsIn([err])).toEqual([expect.stringContaining('The options of copied have a `ledger`')])
 })

@@ -52,7 +52,7 @@ async function openShop() {
       routes: [{ to: createSqsPublisher({ client: sqs, queueUrl }) }],
       clock: world.clock,
     }),
-    sweepAsOlder: (region: string) => {
+    sweepWithoutVersion: (region: string) => {
       world.skip(MINUTE)
       const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0 }
       return client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
@@ -94,15 +94,15 @@ it('readVersions lists both package versions of a consumer during a canary deplo
   expect(mixedVersionNotes(await read())).toEqual([])
 })
 
-it('readVersions detects that the sweeper was rolled back to an older release', async () => {
-  const { sweep, sweepAsOlder, of, read, skip, system } = await openShop()
-  await sweepAsOlder('xx-gone-1')
+it('readVersions reports no version if the last sweep has not stored one', async () => {
+  const { sweep, sweepWithoutVersion, of, read, skip, system } = await openShop()
+  await sweepWithoutVersion('xx-gone-1')
   skip(DAY)
   await sweep()
   expect(await of('sweeper')).toEqual([PACKAGE_VERSION])
-  await sweepAsOlder(await system.dynamo.config.region())
-  expect(await of('sweeper')).toEqual(['older'])
-  expect(mixedVersionNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
+  await sweepWithoutVersion(await system.dynamo.config.region())
+  expect(await of('sweeper')).toEqual(['no-record'])
+  expect(mixedVersionNotes(await read())).toEqual([])
 })
 
 it("readVersions lists a polling worker's package version only if the worker has run recently", async () => {

@@ -66,7 +66,7 @@ describe('readWrittenRoutes', () => {
     ["a topic's address", to({ ...topic, topicArn: 'arn:x' }), 'as the parameter VisitsTopicArn'],
     ["a queue's address", to({ kind: 'sqs', name: 'a', queueUrl: 'https://x/y' }), 'as the parameter AQueueUrl'],
     ["a bus's address", to({ kind: 'event-bus', name: 'a', busName: 'shop' }), 'as the parameter ABusArn'],
-    ["a bus's address in its deprecated field", to({ kind: 'event-bus', name: 'a', bus: 'b' }), 'parameter ABusArn'],
+    ["a bus's address in a field `bus`", to({ kind: 'event-bus', name: 'a', bus: 'b' }), 'parameter ABusArn'],
   ])('rejects %s', (_, routes, message) => {
     expect(() => read(routes)).toThrow(message)
     expect(() => read(routes)).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
