@@ -2,6 +2,7 @@ import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { CfnQueue, IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
+import { checkMatchedNames } from '../../src/base/matched-name.ts'
 import { checkOptions, invalidSetting } from '../../src/base/options.ts'
 import { CONSUMER_OPTIONS } from '../../src/deployment/consumer-options.ts'
 import {
@@ -76,6 +77,7 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
  * event type that has a handler. Warns if it includes a type that the consumer neither handles nor ignores.
  */
 export function checkTypes(scope: Construct, outline: ConsumerOutline, type: RouteFilter['type']): void {
+  checkMatchedNames(`${scope.node.path}: type`, type)
   const handled = handledTypes(outline)
   if (type === undefined || handled === undefined) return
 

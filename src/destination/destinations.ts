@@ -1,3 +1,4 @@
+import { checkMatchedNames } from '../base/matched-name.ts'
 import { isText, omitUndefined } from '../base/members.ts'
 import { checkOptions, invalidSetting } from '../base/options.ts'
 import { isFifo } from '../base/queue-urls.ts'
@@ -273,6 +274,7 @@ export function compileRoutes(routes: readonly Route[]): Routing {
 
 function namesOf(path: string, value: string | readonly string[]): ReadonlySet<string> {
   const names = [value].flat()
+  checkMatchedNames(path, names)
   if (names.every(isText)) return new Set(names)
   throw invalidSetting(path, 'must be a non-empty string, or an array of them')
 }

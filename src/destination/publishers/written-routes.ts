@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
+import { checkMatchedNames } from '../../base/matched-name.ts'
 import { isObject, isText, omitUndefined } from '../../base/members.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { RouteFilter } from '../../deployment/declaration.ts'
@@ -108,6 +109,7 @@ function checkNames(path: string, names: unknown): void {
   if (names === undefined) return
   if (list.length === 0 || !list.every(isText))
     throw invalidSetting(path, 'must be a name, or a list of at least one name. To take all, leave it out')
+  checkMatchedNames(path, list)
   for (const name of list) checkLiteral(path, name)
 }
 

@@ -23,7 +23,9 @@ beforeAll(async () => {
 })
 afterAll(() => pipeline.aws.stop())
 
-const events = fc.array(event, { minLength: EVENTS, maxLength: EVENTS })
+/** No handler can name a type with a comma. */
+const handleable = event.map((one) => ({ ...one, type: one.type.replaceAll(',', ';') }))
+const events = fc.array(handleable, { minLength: EVENTS, maxLength: EVENTS })
 
 it(
   'every event field is unchanged after delivery, dead-lettering and redrive',
