@@ -11,15 +11,19 @@ import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../o
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
 import { withRegionFlags } from '../ops/doctor/deployment.ts'
+import { withLabels } from '../ops/find/event-labels.ts'
 import { readMap } from '../ops/map/read-map.ts'
+import { pause, resume } from '../ops/pause/pause.ts'
 import type { FindFunction } from '../ops/show/event-notes.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import { undefinedIfEmpty } from '../ops/unchecked.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
-import type { ApiResponses, ConsoleInfo, DevTools, Resolved } from './views/api.ts'
+import type { ApiResponses, ConsoleInfo, Crash, DevTools, Resolved } from './views/api.ts'
+import type { RootCause } from './views/banner-line.ts'
 import { readDevMap } from './views/dev-map.ts'
+import { crashLines, loadProblem, retriesWithCrashes, statusWithCrashes } from './views/dev-problems.ts'
 import { DEV_SYSTEM_PATH } from './views/dev-system.ts'
 import { notFoundText, readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
@@ -145,13 +149,29 @@ function addReads(
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => omitUndefined({ after: c.req.query('after') })
-  answer('status', () => readHealth(checked, dev, runs.losses(), about.options, findFunction))
+  const crashes = async (): Promise<readonly Crash[]> => (await dev?.crashes()) ?? []
+  answer('status', async () =>
+    statusWithCrashes(await readHealth(checked, dev, runs.losses(), about.options, findFunction), await crashes()),
+  )
+  const loadProblems = (): readonly RootCause[] =>
+    dev?.files().flatMap((file) => loadProblem(file, checked.clock.now()) ?? []) ?? []
+  answer('dev-problems', async () => {
+    const crashed = crashLines(await crashes())
+    return { causes: [...loadProblems(), ...crashed], isLoading: dev?.files().some(({ loading }) => loading) ?? false }
+  })
   answer('map', () =>
     dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
   )
-  answer('retries', (c) => listRetries(system, { limit: RETRIES, ...after(c) }))
+  answer('retries', async (c) => {
+    const listed = await listRetries(system, { limit: RETRIES, ...after(c) })
+    const list = after(c).after === undefined ? retriesWithCrashes(listed, await crashes()) : listed
+    return { ...list, items: await withLabels(checked, list.items) }
+  })
   answer('timers', () => listTimers(checked))
-  answer('dead-letters', (c) => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
+  answer('dead-letters', async (c) => {
+    const list = await listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) })
+    return { ...list, items: await withLabels(checked, list.items) }
+  })
   answer('findings', async () => {
     const found = await deployment?.()
     return omitUndefined({
@@ -161,7 +181,11 @@ function addReads(
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev, findFunction))
   answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
-  answer('group', (c) => readGroup(checked, c.req.query()))
+  answer('group', async (c) => {
+    const group = await readGroup(checked, c.req.query())
+    const unknown = loadProblems().map(({ text }) => `which handlers have not started, because ${text}`)
+    return unknown.length > 0 ? { ...group, unchecked: unknown } : group
+  })
   answer('groups', (c) => findGroups(checked, c.req.query('find') ?? ''))
   if (dev !== undefined) answer('last-event', (c) => readLastEvent(checked, c.req.query('type') ?? ''))
 }
@@ -205,10 +229,12 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
     act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
 }
 
-function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools): void {
+function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry, notePause }: DevTools): void {
   const act = actionsOf(app)
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
+  act('pause', ({ name }: { readonly name: string }) => pause(system, { name, by }).then(() => notePause(false)))
+  act('resume', ({ name }: { readonly name: string }) => resume(system, { name }).then(() => notePause(true)))
   act('retry', ({ id, handler }: { readonly id: string; readonly handler?: string }) => retry(id, handler))
 
   for (const [name, resolve] of Object.entries({ redrive, discard }))

@@ -7,6 +7,7 @@ import { createProcessFunction, type ProcessFunction } from '../../testing/lambd
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { Subscription } from '../../testing/type-router.ts'
 import { fallbackWarning, findWorkingLoader, loadersOf } from '../loader/loader.ts'
+import { SLOW_LOAD_SECONDS } from '../views/dev-problems.ts'
 import { PER_PROCESS } from './dev-function.ts'
 import { reloadingRunner } from './reloading-runner.ts'
 
@@ -23,11 +24,14 @@ type DevCode = {
   readonly processes: ProcessFunction
   readonly shared: Runner<SqsEvent>
   readonly alone: Runner<SqsEvent>
-  /** Loads the current code with the first loader that works. If none does, rejects with the first error. */
-  readonly load: () => Promise<Subscription>
+  /**
+   * Loads the current code with the first loader that works. If none does, rejects with the first error. `onFirstError`
+   * gets that error before the other tries, which can take long.
+   */
+  readonly load: (onFirstError?: (error: unknown) => void) => Promise<Subscription>
+  /** Runs new invocations in new processes, with the same loader. */
+  readonly restart: () => void
 }
-
-const SLOW_LOAD_SECONDS = 15
 
 export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
   const loaders = loadersOf(file)
@@ -44,11 +48,15 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
   /** Aborted by the next load and by `stop`, after which this load must start no process. */
   let loading = new AbortController()
 
-  const loadWith = (nodeArgs: readonly string[]): Promise<Subscription> => {
-    current = functionOf(nodeArgs)
+  const restart = (): void => {
     shared.reload()
     alone.reload()
-    return askConsumer(shared, aws.clock)
+  }
+
+  const loadWith = (nodeArgs: readonly string[]): Promise<Subscription> => {
+    current = functionOf(nodeArgs)
+    restart()
+    return askConsumer(shared, aws.clock, 'reject')
   }
 
   /** Tries a loader without output, so that a mistake in the file is printed only once. */
@@ -59,7 +67,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     const trial = runnerOf<SqsEvent>(silent, aws)
     signal.addEventListener('abort', () => void trial.stop())
 
-    const [{ status }] = await Promise.allSettled([askConsumer(trial, aws.clock)])
+    const [{ status }] = await Promise.allSettled([askConsumer(trial, aws.clock, 'reject')])
     await trial.stop()
     return status === 'fulfilled' && !signal.aborted
   }
@@ -69,7 +77,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
       `dev: ${file} is still loading after ${SLOW_LOAD_SECONDS} seconds, and handles no events until it has loaded. Check whether its start-up code waits for something, such as a connection.\n`,
     )
 
-  const load = async (): Promise<Subscription> => {
+  const load: DevCode['load'] = async (onFirstError) => {
     loading.abort()
     loading = new AbortController()
     const { signal } = loading
@@ -80,6 +88,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     try {
       return await loadWith(loader)
     } catch (error) {
+      if (!signal.aborted) onFirstError?.(error)
       const working = await findWorkingLoader(loaders, (one) => works(one, signal))
       if (working === undefined || signal.aborted) throw error
 
@@ -103,5 +112,5 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     kill: () => current.kill(),
     running: () => current.running(),
   }
-  return { processes, shared: { ...shared, stop }, alone, load }
+  return { processes, shared: { ...shared, stop }, alone, load, restart }
 }

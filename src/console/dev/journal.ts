@@ -3,42 +3,53 @@ import { readJson } from '../../event/read-json.ts'
 import { RESULT_LOGS } from '../../handler/result/result-logs.ts'
 import type { Committed, LocalReport, Reporter } from '../../handler/task/local-report.ts'
 import { type LedgerTable, readHandlerStates } from '../../ops/local/local-ledger.ts'
-import type { HandlerState } from '../../ops/planned-waits.ts'
-import { stateNameOfRow } from '../../ops/planned-waits.ts'
+import { type HandlerState, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
+import { isFailedStart } from '../../testing/lambda/failed-start.ts'
 import type { Invocation, Run } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
-import type { HandlerRun } from '../views/api.ts'
+import type { Crash, HandlerRun } from '../views/api.ts'
 import { describeState } from '../views/describe-state.ts'
-import { withAdvice } from './error-advice.ts'
+import { describeError, withAdvice } from './error-advice.ts'
 import type { Terminal } from './terminal.ts'
 
 const MAX_REQUESTS = 2000
 const MAX_OUTPUT = 50_000
+/** Stands for the handler's name in the output that comes before any handler has started. */
+const NO_HANDLER = ''
 
-/**
- * Returns true if `line` is the JSON log entry in which the default logger reports a handler's outcome for this event.
- * `dev` hides that entry, and prints a readable outcome instead.
- */
-function isResult(line: string, eventId: string | undefined): boolean {
-  if (eventId === undefined || !line.startsWith('{')) return false
-  const json = readJson(line)
-  const logged = Object(json.ok && json.value)
-  // Recognize the default logger by its first four fields, so that lines from a custom logger are still printed.
-  const isDefault = Object.keys(logged).slice(0, 4).join() === 'level,message,eventId,handler'
-  return isDefault && logged.eventId === eventId && Object.values(RESULT_LOGS).includes(logged.message)
-}
+/** What the consumer has reported about one handler's calls for one event. */
+type Calls = { output: string; ms?: number; committed?: Committed; threwAfterCommit?: true }
 
-type Request = HandlerRun & {
+/** What one invocation did with one event. */
+type Part = {
   readonly eventId: string
-  /** The SQS receipt handle. A manual retry uses the event's latest handle to make its message visible. */
+  readonly at: number
+  /** The receipt handle of the invocation's message. A manual retry uses the latest one to make it visible. */
   readonly receiptHandle: string
-  /**
-   * The fencing token and state of each of the event's ledger rows after this invocation. Later invocations compare
-   * against them to see which handlers ran. Undefined while the invocation runs.
-   */
-  readonly rowVersions?: readonly string[]
+  readonly calls: Map<string, Calls>
+  /** Undefined while the invocation runs. */
+  result?: Omit<HandlerRun, 'at' | 'output'>
+  /** The event's ledger rows after this invocation. Later invocations compare against them to see which handlers ran. */
+  rowVersions?: readonly string[]
+  /** What this invocation's crash has interrupted, until that is known to be over. */
+  crashes?: readonly Crash[]
 }
+
+/** One invocation. It has one message, but it also runs the events that were parked behind that message's event. */
+type Request = {
+  readonly own: Part
+  /** By event id. It includes `own`. */
+  readonly parts: Map<string, Part>
+  /** The handler that has started last. An invocation runs one at a time, so the output is its. */
+  current: { readonly part: Part; readonly handler: string }
+  /** The handler that has sent a commit and is still running. */
+  committer?: string | undefined
+  /** Whether the consumer has answered that the message stays in the queue. */
+  isReturned?: boolean
+}
+
+type Failure = { readonly error: unknown; readonly timedOut: boolean }
 
 export type Journal = {
   /** Wraps the consumer's Lambda handler, so that each invocation's duration and outcome are recorded. */
@@ -52,6 +63,10 @@ export type Journal = {
   readonly receiptHandle: (id: string) => string | undefined
   /** Events whose last invocation crashed, or could not load the module. */
   readonly crashed: () => readonly string[]
+  /** The receipt handles of the messages that the consumer has returned to the queue. */
+  readonly returned: () => readonly string[]
+  /** The crashes whose events have not run again since. The ledger learns of one only when its lease ends. */
+  readonly crashes: () => Promise<readonly Crash[]>
 }
 
 type JournalOptions = {
@@ -61,10 +76,7 @@ type JournalOptions = {
   readonly maxRequests?: number | undefined
 }
 
-/**
- * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
- * belongs to that event. It keeps only the latest `maxRequests` invocations.
- */
+/** Records what the handlers of one consumer did with each event. It keeps only the latest `maxRequests` invocations. */
 export function createJournal(
   ledger: LedgerTable,
   terminal: Terminal,
@@ -77,6 +89,10 @@ export function createJournal(
   /** By event id, a promise that settles once the event's latest invocation has finished and been recorded. */
   const recording = new Map<string, Promise<unknown>>()
 
+  const allParts = (): readonly Part[] => [...requests.values()].flatMap(({ parts }) => [...parts.values()])
+  const partsOf = (id: string): readonly Part[] =>
+    [...requests.values()].flatMap(({ parts }) => parts.get(id) ?? []).reverse()
+
   /**
    * Finds the handlers that ran during an invocation, by returning the event's ledger rows whose fencing token or state
    * has changed.
@@ -85,32 +101,17 @@ export function createJournal(
    * (`hasAnswered`), nothing crashed, so such a row is skipped. Either another invocation is running that handler, or
    * the handler's result could not be stored.
    */
-  const changedRows = async (
-    requestId: string,
-    { eventId, at }: Request,
-    hasAnswered: boolean,
-  ): Promise<readonly HandlerState[]> => {
-    const versionOf = (row: HandlerState): string => `${row.token} ${stateNameOfRow(row)}`
-    const rows = (await readHandlerStates(ledger, eventId)).filter(
-      (row) => !(hasAnswered && stateNameOfRow(row) === 'running'),
-    )
+  const changedRows = async (part: Part, hasAnswered: boolean): Promise<readonly HandlerState[]> => {
+    const rows = (await readHandlerStates(ledger, part.eventId)).filter((row) => !(hasAnswered && isRunning(row)))
 
-    const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
-    change(requestId, { rowVersions: rows.map(versionOf) })
+    const before = partsOf(part.eventId).flatMap(({ rowVersions = [] }) => rowVersions)
+    part.rowVersions = rows.map(versionOf)
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
     // No earlier invocation of this event is in memory to compare with, but one may have been evicted from the history.
     // So skip the ledger rows that last changed before the newest evicted invocation ended. Their results were already
     // printed.
-    return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
+    return rows.filter(({ changed }) => changed >= part.at || changed > droppedUntil)
   }
-
-  const change = (requestId: string, changes: Partial<Request>): void => {
-    const known = requests.get(requestId)
-    if (known !== undefined) requests.set(requestId, { ...known, ...changes })
-  }
-
-  const requestsOf = (id: string): readonly Request[] =>
-    [...requests.values()].filter(({ eventId }) => eventId === id).reverse()
 
   /**
    * Records invocations, one at a time per event. SQS can redeliver a message before its previous invocation has ended,
@@ -133,87 +134,152 @@ export function createJournal(
     eventId: string,
     receiptHandle: string,
   ): Promise<unknown> => {
-    const { requestId, ended } = invocation
-    const at = ledger.clock.now()
-    const request: Request = { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] }
-    requests.set(requestId, request)
+    const own: Part = { eventId, receiptHandle, at: ledger.clock.now(), calls: new Map() }
+    const request: Request = { own, parts: new Map([[eventId, own]]), current: { part: own, handler: NO_HANDLER } }
+    requests.set(invocation.requestId, request)
 
-    for (const [id, oldest] of requests) {
+    for (const [id, { own: oldest }] of requests) {
       if (requests.size <= maxRequests) break
-      droppedUntil = Math.max(droppedUntil, oldest.at + oldest.ms)
+      droppedUntil = Math.max(droppedUntil, oldest.at + (oldest.result?.ms ?? 0))
       requests.delete(id)
     }
 
-    const commits = new Map<string, Committed>()
-    const times = new Map<string, number>()
-    const threw = new Set<string>()
-    /** The handler that has sent a commit and is still running. */
-    let committer: string | undefined
     const report = (said: LocalReport): void => {
       onReport?.(said)
-
-      if ('sent' in said) committer = said.handler
-      if ('ms' in said) committer = undefined
-
-      // Ignore reports about other events. One invocation can run several: with `onDeadLetter: 'hold'`, it also runs
-      // the events of the group that were waiting behind a dead letter.
-      if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
-      if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
-      if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
+      addReport(request, said, ledger.clock.now())
     }
 
-    let timedOut = false
-    let hasAnswered = true
+    let failure: Failure | undefined
     try {
-      return await run({ ...invocation, report })
+      const response = await run({ ...invocation, report })
+      request.isReturned = Object(response).batchItemFailures?.length > 0
+      return response
     } catch (error) {
-      timedOut = ended.aborted
-      hasAnswered = false
-      change(requestId, { error: withAdvice((error as Error).message) })
+      failure = { error, timedOut: invocation.ended.aborted }
       throw error
     } finally {
-      const ms = ledger.clock.now() - at
-      // A crashed handler cannot report its duration, so it is assigned the invocation time that no other handler
-      // reported.
-      const rest = Math.max(
-        0,
-        [...times.values()].reduce((left, used) => left - used, ms),
-      )
-
-      // To save time, the consumer marks the next handler's ledger row as running while the current handler is still
-      // committing. If the process crashes at that point, the next handler has not really started, so do not report it
-      // as crashed.
-      const isFirstClaim = (row: HandlerState): boolean => stateNameOfRow(row) === 'running' && row.runs === 1
-      const hasStarted = (row: HandlerState): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
-      const isOwn = (row: HandlerState): boolean => times.has(row.name) || !isShared?.(row)
-      const rows = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).filter(isOwn)
-      const handlers = rows.map((row) => {
-        const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
-        const failure = result.failure && withAdvice(result.failure)
-        const own = (times.get(row.name) ?? 0) + (stateNameOfRow(row) === 'running' ? rest : 0)
-        return { ...result, ms: Math.round(own), ...omitUndefined({ failure, committed: commits.get(row.name) }) }
-      })
-
-      change(requestId, { ms, handlers })
-      for (const result of handlers) terminal.result(eventId, result.ms, result)
+      const endedAt = ledger.clock.now()
+      for (const part of request.parts.values())
+        await finish(request, part, endedAt, part === request.current.part ? failure : undefined)
     }
+  }
+
+  const finish = async (request: Request, part: Part, endedAt: number, failure?: Failure): Promise<void> => {
+    const { eventId: id, calls } = part
+    const ms = endedAt - part.at
+    const error = failure && describeError(failure.error)
+    part.result = { ms, handlers: [], ...omitUndefined({ error }) }
+    // A crashed handler cannot report its duration, so it gets the time that no other handler has reported.
+    const rest = [...calls.values()].reduce((left, one) => Math.max(0, left - (one.ms ?? 0)), ms)
+
+    // To save time, the consumer marks the next handler's ledger row as running while the current handler is still
+    // committing. If the process crashes at that point, the next handler has not really started, so do not report it
+    // as crashed.
+    const hasStarted = (row: HandlerState): boolean =>
+      !(isRunning(row) && row.runs === 1) || row.name === (request.committer ?? row.name)
+    const isOwn = (row: HandlerState): boolean => calls.has(row.name) || !isShared?.(row)
+    const rows = (await changedRows(part, failure === undefined)).filter(hasStarted).filter(isOwn)
+
+    const handlers = rows.map((row) => {
+      const { ms: reported = 0, committed, threwAfterCommit = false } = calls.get(row.name) ?? {}
+      const result = describeState(row, { timedOut: failure?.timedOut === true, threwAfterCommit })
+      const why = result.failure && withAdvice(result.failure)
+      const own = Math.round(reported + (isRunning(row) ? rest : 0))
+      return { ...result, ms: own, ...omitUndefined({ failure: why, committed }) }
+    })
+    part.result = { ...part.result, handlers }
+    for (const result of handlers) terminal.result(id, result.ms, result)
+
+    if (error === undefined || isFailedStart(failure?.error)) return
+    const interrupted = rows.filter(isRunning).map((row) => ({ id, at: endedAt, error, row }))
+    part.crashes = interrupted.length > 0 ? interrupted : [{ id, at: endedAt, error }]
+  }
+
+  const lastingCrashes = async (part: Part): Promise<readonly Crash[]> => {
+    const versions = (await readHandlerStates(ledger, part.eventId)).map((row) => row.name + versionOf(row))
+    const isLatest = partsOf(part.eventId).find(({ result }) => result !== undefined) === part
+    const lasts = ({ row }: Crash): boolean => (row ? versions.includes(row.name + versionOf(row)) : isLatest)
+    part.crashes = part.crashes?.filter(lasts) ?? []
+    return part.crashes
   }
 
   return {
     observe,
     addOutput: (text, requestId = '') => {
-      change(requestId, { output: `${requests.get(requestId)?.output}${text}`.slice(-MAX_OUTPUT) })
-      const lines = text.split(/(?<=\n)/).filter((line) => !isResult(line, requests.get(requestId)?.eventId))
+      const request = requests.get(requestId)
+      const lines = text.split(/(?<=\n)/).filter((line) => request === undefined || addLine(request, line) !== 'result')
       if (lines.length > 0) terminal.print(lines.join(''))
     },
-    runs: (id) =>
-      requestsOf(id)
-        .filter(({ handlers, error }) => handlers.length > 0 || error !== undefined)
-        .map(({ rowVersions: _, ...run }) => run),
-    receiptHandle: (id) => requestsOf(id)[0]?.receiptHandle,
+    runs: (id) => partsOf(id).flatMap(runOf),
+    receiptHandle: (id) => partsOf(id)[0]?.receiptHandle,
     crashed: () => {
-      const last = new Map([...requests.values()].map((request) => [request.eventId, request]))
-      return [...last.values()].flatMap(({ eventId, error }) => (error === undefined ? [] : [eventId]))
+      const last = new Map(allParts().map((part) => [part.eventId, part]))
+      return [...last.values()].flatMap(({ eventId, result }) => (result?.error === undefined ? [] : [eventId]))
+    },
+    returned: () => {
+      const last = new Map([...requests.values()].map((request) => [request.own.eventId, request]))
+      return [...last.values()].flatMap(({ own, isReturned }) => (isReturned ? own.receiptHandle : []))
+    },
+    crashes: async () => {
+      const crashed = allParts().filter(({ crashes = [] }) => crashes.length > 0)
+      return (await Promise.all(crashed.map(lastingCrashes))).flat()
     },
   }
+}
+
+const isRunning = (row: HandlerState): boolean => stateNameOfRow(row) === 'running'
+const versionOf = (row: HandlerState): string => `${row.token} ${stateNameOfRow(row)}`
+
+function callsOf({ calls }: Part, handler: string): Calls {
+  const own = calls.get(handler) ?? { output: '' }
+  calls.set(handler, own)
+  return own
+}
+
+function addReport(request: Request, said: LocalReport, now: number): void {
+  if ('sent' in said) request.committer = said.handler
+  if (!('id' in said)) return
+
+  const { own, parts, current } = request
+  const part = parts.get(said.id) ?? { eventId: said.id, receiptHandle: own.receiptHandle, at: now, calls: new Map() }
+  parts.set(said.id, part)
+  const calls = callsOf(part, said.handler)
+
+  if ('started' in said) {
+    // What a wrapper has printed stands before the output of the first handler.
+    if (current.handler === NO_HANDLER) calls.output = callsOf(own, NO_HANDLER).output + calls.output
+    own.calls.delete(NO_HANDLER)
+    request.current = { part, handler: said.handler }
+  }
+  if ('committed' in said) calls.committed = said.committed
+  if ('threwAfterCommit' in said) calls.threwAfterCommit = true
+  if ('ms' in said) {
+    calls.ms = (calls.ms ?? 0) + said.ms
+    request.committer = undefined
+  }
+}
+
+/**
+ * Stores a line of output with its handler. Returns `result` if it is the JSON log entry in which the default logger
+ * reports a handler's outcome. The terminal hides that entry, and prints a readable outcome instead.
+ */
+function addLine({ parts, current }: Request, line: string): 'result' | 'other' {
+  const json = line.startsWith('{') ? readJson(line) : undefined
+  const logged = Object(json?.ok && json.value)
+  // A handler's outcome can be logged after the next handler has started.
+  const named = parts.get(logged.eventId)
+  const calls = named?.calls.get(logged.handler) ?? callsOf(current.part, current.handler)
+  calls.output = (calls.output + line).slice(-MAX_OUTPUT)
+
+  // Recognize the default logger by its first four fields, so that lines from a custom logger are still printed.
+  const isDefault = Object.keys(logged).slice(0, 4).join() === 'level,message,eventId,handler'
+  return isDefault && named !== undefined && Object.values(RESULT_LOGS).includes(logged.message) ? 'result' : 'other'
+}
+
+function runOf({ at, calls, result }: Part): readonly HandlerRun[] {
+  if (result === undefined || (result.handlers.length === 0 && result.error === undefined)) return []
+
+  const handlers = result.handlers.map((one) => ({ ...one, output: calls.get(one.name)?.output ?? '' }))
+  const others = [...calls].filter(([name]) => !handlers.some((one) => one.name === name))
+  return [{ ...result, at, handlers, output: others.map(([, { output }]) => output).join('') }]
 }

@@ -212,6 +212,8 @@ function consoleOf(
       send: (event) => outbox.transact({ events: [event] }),
       sendNow: (id) => sendNow(checkSystem('dev', system), relay, id),
       retry: async (id, handler) => void (await Promise.all(consumers.map(({ retry }) => retry(id, handler)))),
+      crashes: async () => (await Promise.all(consumers.map(({ crashes }) => crashes()))).flat(),
+      notePause: async (isEnded) => void (await Promise.all(consumers.map(({ notePause }) => notePause(isEnded)))),
       system: () => ({ address, consumers: consumerSpecs(consumers) }),
     },
   }

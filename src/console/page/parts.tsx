@@ -6,7 +6,7 @@ import type { GroupRef } from '../../ops/find/find-event.ts'
 import { shellQuote } from '../../ops/format.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { mergeAlike } from '../../ops/unchecked.ts'
-import type { ConsoleInfo } from '../views/api.ts'
+import type { ConsoleInfo, EventLine } from '../views/api.ts'
 import type { ApiState } from './api-client.ts'
 import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
 import { now } from './now.ts'
@@ -195,7 +195,7 @@ function nameQuery({ source, key, group, sequence }: PartialEventNames): Readonl
 export function EventLink({ id, type, ...names }: PartialEventNames & { readonly id: string }) {
   return (
     <a href={eventAddress(id, names)}>
-      <Name text={type ?? id} />
+      <Name text={type ?? nameOf({ id, ...names })} />
     </a>
   )
 }
@@ -204,8 +204,15 @@ export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<
   return `/group?${new URLSearchParams({ source, group, ...more })}`
 }
 
-/** Returns an event's display name: its key, or else its group and sequence number, or else its id. */
-export function nameOf({ id, key, group, sequence }: PartialEventNames & { readonly id: string }): string {
+/** Returns an event's display name: its timer's name, its key, its group and sequence number, or else its id. */
+export function nameOf({
+  id,
+  timer,
+  key,
+  group,
+  sequence,
+}: PartialEventNames & Pick<EventLine, 'id' | 'timer'>): string {
+  if (timer !== undefined) return timer
   if (key !== undefined && key !== id) return key
   return group === undefined ? id : `${group} ${sequence}`
 }

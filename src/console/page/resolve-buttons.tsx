@@ -14,7 +14,7 @@ import { ActionButton, Command, useAbout } from './parts.tsx'
 
 type Action = 'redrive' | 'discard'
 type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
-type Plan = Resolved & { readonly action: Action; readonly spared: readonly string[] }
+type Plan = Omit<Resolved, 'spared'> & { readonly action: Action; readonly spared: readonly string[] }
 
 type ResolveProps = {
   readonly select: LetterSelection

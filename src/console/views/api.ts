@@ -5,19 +5,20 @@ import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { MapConsumer, MapHandler, SystemMap } from '../../ops/map/system-map.ts'
-import type { Rate } from '../../ops/planned-waits.ts'
-import type { RetryList } from '../../ops/show/list-retries.ts'
+import type { HandlerState, Rate } from '../../ops/planned-waits.ts'
+import type { Retry, RetryList } from '../../ops/show/list-retries.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
 import type { GroupView } from '../../ops/show/show-group.ts'
 import type { NameInHandler, NameInOutbox } from '../../ops/state-names.ts'
 import type { OutboxStatus, Pulse } from '../../ops/status/status.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
-import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
+import type { DeadItem, PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import type { WithSkippedChecks } from '../../ops/unchecked.ts'
 import type { CommitResult } from '../../transaction/commit.ts'
 import type { RootCause } from './banner-line.ts'
 import type { HandlerResult } from './describe-state.ts'
 import type { DevSystem } from './dev-system.ts'
+import type { PausedEvents } from './paused-text.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 export type ConsoleInfo = {
@@ -35,19 +36,24 @@ export type HandlerRun = {
   readonly at: number
   /** How long the invocation took, in milliseconds. */
   readonly ms: number
-  /** The text that the handlers printed. */
+  /** What was printed outside the runs of `handlers`. */
   readonly output: string
   /** The error of the invocation itself, as opposed to a handler's: the module did not load, or the process crashed. */
   readonly error?: string
   /** The result and duration of each handler that ran. */
-  readonly handlers: readonly (HandlerResult & { readonly ms?: number })[]
+  readonly handlers: readonly (HandlerResult & { readonly ms?: number; readonly output?: string })[]
 }
+
+/** An invocation that crashed or timed out. `row` is that of the handler that was running, if any was. */
+export type Crash = { readonly id: string; readonly at: number; readonly error: string; readonly row?: HandlerState }
 
 /** A consumer module that `dev` runs. `error` is set if its current code does not load, and says why. */
 export type DevFile = {
   readonly name: string
   readonly file: string
   readonly outline?: ConsumerOutline
+  /** Set while the code loads. After `firstError`, it is started again. */
+  readonly loading?: { readonly since: number; readonly firstError?: string }
   readonly error?: string
 }
 
@@ -64,6 +70,10 @@ export type DevTools = {
   /** Runs a retrying or waiting event immediately, skipping the rest of its delay. */
   readonly retry: (id: string, handler?: string) => Promise<void>
   readonly system: () => DevSystem
+  /** The crashes whose events have not run again since. */
+  readonly crashes: () => Promise<readonly Crash[]>
+  /** Makes a pause or its end take effect now. */
+  readonly notePause: (isEnded: boolean) => Promise<void>
 }
 
 /** The result of a redrive or discard. `ids` are the events that it took, or would take in a dry run. */
@@ -94,7 +104,9 @@ export type EventLine = PartialEventNames & {
   readonly failure?: string
 }
 
-export type CountedEvent = PartialEventNames & Pick<EventLine, 'id' | 'stateName' | 'progress' | 'failure'>
+export type ListedRetry = Retry & Pick<EventLine, 'timer'> & { readonly hasCrashed?: boolean }
+
+export type CountedEvent = PartialEventNames & Pick<EventLine, 'id' | 'timer' | 'stateName' | 'progress' | 'failure'>
 
 /** Events with the same type, state and progress. */
 export type EventKind = {
@@ -115,7 +127,7 @@ export type EventKind = {
   /** How many events have an error that is not listed in `failures`. */
   readonly otherFailures: number
   /** The first 50 events with this type and state. */
-  readonly examples: readonly (PartialEventNames & { readonly id: string })[]
+  readonly examples: readonly (PartialEventNames & Pick<EventLine, 'id' | 'timer'>)[]
 }
 
 export type EventList = WithSkippedChecks & {
@@ -209,6 +221,8 @@ export type EventDetails = Omit<EventView, 'notes'> & {
   readonly isFanOut: boolean
   /** Sentences about the event, such as why it has not been sent, and which pauses may delay it. */
   readonly notes: readonly string[]
+  /** Under `dev`: why the consumers that have yet to handle the event are not running. */
+  readonly notLoaded?: readonly string[]
   /** The commands of the AWS CLI that print the logs of the crashes in `notes`. */
   readonly logCommands: readonly string[]
 }
@@ -223,18 +237,25 @@ export type ApiResponses = {
     readonly causes: readonly RootCause[]
     /** Set if one of the `notes` may need the operator to act. */
     readonly hasWarnings?: boolean
+    /** The deployed consumers whose functions may not start, each with the command that prints its log. */
+    readonly failedStarts?: readonly Readonly<Record<'consumer' | 'text' | 'shell', string>>[]
+    readonly paused?: PausedEvents | undefined
     /** When the newest dead letter has failed. Unlike their count, it changes if a redriven one fails again. */
     readonly lastLetterAt?: number | undefined
   }
+  /** What `dev` knows about the code and its processes. Unlike `status`, it is quick to read. */
+  readonly 'dev-problems': { readonly causes: readonly RootCause[]; readonly isLoading: boolean }
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails
   readonly totals: Pick<EventView, 'totals' | 'unchecked'>
   readonly group: GroupView
   readonly groups: WithSkippedChecks & { readonly groups: readonly GroupRef[] }
-  readonly retries: RetryList
+  readonly retries: Omit<RetryList, 'items'> & { readonly items: readonly ListedRetry[] }
   readonly timers: EventList
-  readonly 'dead-letters': DeadLetters
+  readonly 'dead-letters': Omit<DeadLetters, 'items'> & {
+    readonly items: readonly (DeadItem & Pick<EventLine, 'timer'>)[]
+  }
   readonly findings: { readonly findings?: readonly Finding[] }
   /** `earlier` has the runs before `run` whose unaccounted events may still be lost. */
   readonly verify: { readonly run?: VerifyRun; readonly earlier?: readonly VerifyRun[] }

@@ -20,6 +20,8 @@ export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
   /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
   readonly thrown?: ErrorChain
+  /** Set if the process ended during this run. Only `dev` can know that. */
+  readonly hasCrashed?: true
   /** Replaces `textWithoutPages` in the log of `dev`, where users' scripts wait for these words. */
   readonly logText?: string
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
@@ -86,8 +88,12 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
     case 'not started':
       if (ending === undefined) return result('')
       if (ending.timedOut)
-        return { ...result(', its run timed out', 'retrying'), logText: 'retrying, the last run timed out' }
-      return result(' after a minute, its process crashed', 'retrying')
+        return {
+          ...result(', its run timed out', 'retrying'),
+          logText: 'retrying, the last run timed out',
+          hasCrashed: true,
+        }
+      return { ...result(' after a minute, its process crashed', 'retrying'), hasCrashed: true }
   }
 }
 

@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
 import { commandLine, fullCommand } from '../../ops/command-line.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
+import { withLabels } from '../../ops/find/event-labels.ts'
 import { confirmName, type EventRef, type NamedRef, readEventById } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
@@ -14,15 +15,16 @@ import {
   showEvent,
 } from '../../ops/show/show-event.ts'
 import { readTotals } from '../../ops/show/totals.ts'
-import { discardMark } from '../../ops/state-names.ts'
+import { discardMark, stateNameInOutbox } from '../../ops/state-names.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
 import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
-import type { ApiResponses, ConsoleInfo, DevTools, EventDetails } from './api.ts'
-import { ownSteps, timelineEventOf } from './timeline-event.ts'
+import type { ApiResponses, ConsoleInfo, DevFile, DevTools, EventDetails } from './api.ts'
+import { loadProblem } from './dev-problems.ts'
+import { awaitedHandlers, ownSteps, timelineEventOf } from './timeline-event.ts'
 import { readWholeChain } from './whole-chain.ts'
 
 /*
@@ -70,17 +72,32 @@ export async function readEventDetails(
 
   const related = isFolded && view.chain !== undefined ? await readFolded(system, view, dev) : relatedInView(view)
 
+  const notLoaded = filesOwing(view, dev).flatMap((file) => loadProblem(file, system.clock.now())?.text ?? [])
+
   // The response has its own forms of `chain` and `notes`. It passes the view's other fields on.
   const { chain: _, notes: __, ...facts } = view
   return {
     ...facts,
     ...related.responseFields,
     runs: dev?.runs(view.id) ?? [],
-    timeline: timelineOf(related.events, facts, dev),
+    timeline: await withLabels(system, timelineOf(related.events, facts, dev)),
     isFanOut: isFanOut(view, related),
     ...notesOf(system, view, dev),
     ...(dev && { unchecked: view.unchecked ?? [] }),
+    // `unchecked` would only guess why such a consumer has not stored its handlers.
+    ...(notLoaded.length > 0 && { notLoaded, unchecked: [] }),
   }
+}
+
+/** Returns the files of `dev` that have yet to handle the event. One that has never loaded may take any type. */
+function filesOwing(
+  { event, row, handlers, owedBy }: InternalEventView,
+  dev: DevTools | undefined,
+): readonly DevFile[] {
+  const finished = handlers.filter(({ name }) => !owedBy.some((one) => one.name === name))
+  const files =
+    dev === undefined || (row && !['pending', 'relayed'].includes(stateNameInOutbox(row))) ? [] : dev.files()
+  return files.filter((file) => !file.outline || awaitedHandlers([file], (event ?? row)?.type, finished).length > 0)
 }
 
 function searchOptionsOf(query: Query): SearchOptions {

@@ -5,6 +5,7 @@ import type { Event, EventKey } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { describeInChain } from '../../ops/find/chain.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
+import { withLabels } from '../../ops/find/event-labels.ts'
 import { type EventRef, type FoundEvent, findRow, readEventById } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'
@@ -23,9 +24,6 @@ import { lineOf, localLines, readLocalTables } from './local-events.ts'
 import { timelineEventOf } from './timeline-event.ts'
 
 const MAX_LINES = 200
-/**
- * The maximum number of timers listed. Each costs an extra read, because a timer's name is stored in the event body.
- */
 const MAX_TIMERS = 100
 /** The maximum number of events that a search reads for each state, such as pending, retrying or dead. */
 const MAX_SEARCHED = 1000
@@ -36,9 +34,9 @@ const MIN_ID_PART = 4
  * Implements the console's search box. Returns the events whose id, type, source, key or group contains `text`, newest
  * first. In a deployed system, only unfinished events are searched this way.
  *
- * If nothing matches, `text` is looked up directly: as a full event id, as an event key, or as a source and a key with
- * a space between them. Next, it is tried as a timer's whole name, with or without its source. A short text counts as
- * a part of an id only if all of that finds nothing.
+ * Exact matches come first. For those, `text` is looked up directly: as a full event id, and as an event's key or a
+ * timer's name, with or without its source and a space before it. A short text counts as a part of an id only if all of
+ * that finds nothing.
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
@@ -47,20 +45,27 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
     // Another system's id can be as short as `17`, and is listed as `<source>/17`.
     const fitsId = (id: string): boolean =>
       wanted.length < MIN_ID_PART ? `/${id}`.endsWith(`/${wanted}`) : contains(id, wanted)
-    const fits = ({ id, type, source, key, group }: EventLine): boolean =>
-      fitsId(id) || [type, source, key, group].some((name) => contains(name, wanted))
+    const fits = ({ id, type, source, key, group, sequence }: EventLine): boolean =>
+      fitsId(id) || [type, source, key, group && `${group} ${sequence}`].some((name) => contains(name, wanted))
     const fitting = events.filter(fits).sort(newestFirst)
-    return fitting.length > 0 || wanted === '' ? fitting : findByName(system, wanted, events)
+    if (wanted === '') return fitting
+
+    const lookedUp = await Promise.all([findByTimer(system, wanted, events), findByName(system, wanted, events)])
+    const exact = [...lookedUp.flat(), ...fitting.filter(({ id, key }) => id === wanted || key === wanted)]
+    // A listed line knows more about the event's state.
+    const listed = new Map(events.map((line) => [line.id, line]))
+    return [...new Map([...exact, ...fitting].map((line) => [line.id, listed.get(line.id) ?? line])).values()]
   }
 
-  let found = await search(text)
-  for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
-  for (const spelling of spellingsOf(text)) if (found.length === 0) found = await findByTimer(system, spelling, events)
+  let found: readonly EventLine[] = []
+  for (const spelling of new Set([text, ...spellingsOf(text)])) if (found.length === 0) found = await search(spelling)
   for (const spelling of spellingsOf(text))
     if (found.length === 0) found = events.filter(({ id }) => contains(id, spelling)).sort(newestFirst)
 
   const more = searched.more || found.length > MAX_LINES
-  return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
+  const lines = await withLabels(system, found.slice(0, MAX_LINES))
+  const kinds = countKinds([...lines, ...found.slice(MAX_LINES)])
+  return { ...searched, events: lines, more, isCut: searched.more, kinds }
 }
 
 function contains(name: string | undefined, text: string): boolean {
@@ -70,11 +75,7 @@ function contains(name: string | undefined, text: string): boolean {
 /** Lists the scheduled events (timers), the soonest first. */
 export async function listTimers(system: CheckedSystem): Promise<EventList> {
   const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
-  const named = async (row: RowSummary): Promise<EventLine> => ({
-    ...lineOf(row),
-    ...omitUndefined({ timer: (await eventIn(system, row))?.timer }),
-  })
-  return { events: await Promise.all(rows.map(named)), more }
+  return { events: await withLabels(system, rows.map(lineOf)), more }
 }
 
 async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | undefined> {

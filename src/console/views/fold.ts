@@ -2,8 +2,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { pluralize } from '../../ops/format.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'
-import type { Retry } from '../../ops/show/list-retries.ts'
-import type { CountedEvent, EventKind, Step } from './api.ts'
+import type { CountedEvent, EventKind, ListedRetry, Step } from './api.ts'
 
 /* Groups repeated events, steps and lines for display. These functions are pure, and also run in the browser. */
 
@@ -63,29 +62,29 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
       count: some.length,
       failures: failures.slice(0, MAX_FAILURES),
       otherFailures: failures.slice(MAX_FAILURES).reduce((sum, one) => sum + one.count, 0),
-      examples: some.slice(0, MAX_EXAMPLES).map(({ id, source, key, group, sequence }) => ({
+      examples: some.slice(0, MAX_EXAMPLES).map(({ id, source, key, group, sequence, timer }) => ({
         id,
-        ...omitUndefined({ source, key, group, sequence }),
+        ...omitUndefined({ source, key, group, sequence, timer }),
       })),
     }
   }).sort((a, b) => byAttention(a.stateName, b.stateName) || b.count - a.count)
 }
 
 /** Retries with the same handler, state and kind of failure. `first` is the retry that is due soonest. */
-export type FoldedRetries = { readonly key: string; readonly first: Retry; readonly all: readonly Retry[] }
+export type FoldedRetries = { readonly key: string; readonly first: ListedRetry; readonly all: readonly ListedRetry[] }
 
 /**
  * Returns true if the handler has committed part of a long job, and is only waiting to continue with the next part.
  * Nothing has failed, so the Retries screen omits such events.
  */
-export function isPaging({ planned, pages, attempts, putOff }: Retry): boolean {
+export function isPaging({ planned, pages, attempts, putOff }: ListedRetry): boolean {
   return planned !== undefined && pages !== undefined && attempts === 0 && !putOff
 }
 
 /**
  * Groups retries by handler, state and reason. Failures sort before plain waits, and larger groups before smaller ones.
  */
-export function foldRetries(retries: readonly Retry[]): readonly FoldedRetries[] {
+export function foldRetries(retries: readonly ListedRetry[]): readonly FoldedRetries[] {
   const causes = Map.groupBy(
     retries.toSorted((a, b) => a.nextAt - b.nextAt),
     ({ handler, state, turn, planned, putOff, reason }) =>

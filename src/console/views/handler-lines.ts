@@ -6,6 +6,7 @@ import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
+import { type PausedEvents, pausedText } from './paused-text.ts'
 
 /*
  * Which lines of the status banner report failing and paused handlers?
@@ -21,7 +22,9 @@ import { earliest, type RankedLine } from './banner-line.ts'
  *   - If the two parts have different errors, each stands in the line of its own error.
  */
 
-type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned'>
+type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned'> & {
+  readonly paused?: PausedEvents | undefined
+}
 type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
 
 /** What one handler adds to the line of an error. All fields describe only the `part` of its events. */
@@ -130,8 +133,11 @@ function pauseLines(status: Status): readonly RankedLine[] {
   return Array.from(Map.groupBy(remaining, whoAndWhy), ([pausedBy, same]) => pauseLine(pausedBy, same, status))
 }
 
-function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handlers }: Status): RankedLine {
-  const texts = pauses.map((pause) => pauseText(pause, at))
+function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handlers, paused }: Status): RankedLine {
+  const texts = pauses.map((pause) => {
+    const events = paused?.byPause[pause.name]
+    return pauseText(pause, at) + (events === undefined ? '' : `: ${pausedText(events)}`)
+  })
   const retries = handlers
     .filter((handler) => countRetries(handler) > 0 && pauses.some(({ name }) => selectsHandler(name, handler.name)))
     .map(({ name, retrying, waiting, failure }) => {

@@ -8,6 +8,7 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveriesText } from '../../ops/verify/format-findings.ts'
 import type { ApiResponses, DevTools } from './api.ts'
 import type { RootCause } from './banner-line.ts'
+import { countPausedEvents } from './paused-events.ts'
 import { findRootCauses } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
@@ -15,7 +16,7 @@ import type { VerifyRun } from './verify-runs.ts'
  * Returns the result of `status`, with its problems grouped by root cause. If the console's `verify` runs have found
  * events that may still be lost (`losses`), that is added as a problem.
  *
- * Under `dev`, it also reports modules that do not load and event types that have no handler, and it omits advice about
+ * Under `dev`, it also reports event types that have no handler, and it omits advice about
  * deployments.
  */
 export async function readHealth(
@@ -29,7 +30,8 @@ export async function readHealth(
   const unaccounted = Math.max(0, ...losses.map(({ result }) => result?.unaccounted ?? 0))
   const text = `a check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
-  const status = { ...read, concerns: [...lost, ...read.concerns] }
+  const paused = await countPausedEvents(system, read, dev)
+  const status = { ...read, paused, concerns: [...lost, ...read.concerns] }
 
   const { lastLetterAt } = read
   const handlers = await correctFailingSince(system, read.handlers)
@@ -45,12 +47,20 @@ export async function readHealth(
       ...status.notes.filter(isDanger).map(asCause),
       ...findRootCauses({ ...status, handlers }, system.consumers),
     ]
-    return { ...toPublicStatus(status), lastLetterAt, notes: named, causes, hasWarnings: status.notes.some(isWarning) }
+    const failedStarts = read.concerns.flatMap(({ consumer, text, shell }) =>
+      consumer && shell ? { consumer, text, shell } : [],
+    )
+    return {
+      ...toPublicStatus(status),
+      paused,
+      failedStarts,
+      lastLetterAt,
+      notes: named,
+      causes,
+      hasWarnings: status.notes.some(isWarning),
+    }
   }
 
-  const broken = dev
-    .files()
-    .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
   const notes = Array.from(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
     ([type, { length }]) =>
@@ -63,18 +73,15 @@ export async function readHealth(
   // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
-    ...broken.map(
-      (text): RootCause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
-    ),
     ...(status.notes.some(isDanger) ? [DENIED_UNDER_DEV] : []),
     ...findRootCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
   ]
 
-  const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
   return {
-    ...toPublicStatus({ ...status, concerns: all }),
+    ...toPublicStatus({ ...status, concerns }),
+    paused,
     lastLetterAt,
     causes,
     notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],

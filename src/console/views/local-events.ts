@@ -6,9 +6,10 @@ import { stateNameInOutbox } from '../../ops/state-names.ts'
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { scanTable } from '../../ops/store/scan.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
+import { rowNames } from '../../table/row.ts'
 import type { DevTools, EventLine } from './api.ts'
-import { describeState, failureOf, progressOf, worstOf } from './describe-state.ts'
-import { awaitedHandlers } from './timeline-event.ts'
+import { failureOf, progressOf, worstOf } from './describe-state.ts'
+import { awaitedHandlers, describeWithRuns } from './timeline-event.ts'
 
 /** The contents of the local outbox and ledger tables of `dev`. */
 export type LocalTables = {
@@ -63,8 +64,11 @@ async function scan(system: CheckedSystem): Promise<LocalTables> {
 }
 
 export function lineOf(summary: RowSummary): EventLine {
-  const { id, state, type, source, key, group, created, due } = summary
-  const facts = omitUndefined({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
+  const { id, state, type, created, due } = summary
+  const facts = {
+    ...rowNames(summary),
+    ...omitUndefined({ type, created, due: state === 'waiting' ? due : undefined }),
+  }
   return { id, stateName: stateNameInOutbox(summary), ...facts }
 }
 
@@ -82,7 +86,7 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
   return rows.map((row) => {
     const own = ledgerEntries.get(row.id) ?? []
     const line = lineOf(row)
-    const results = own.map((one) => describeState(one))
+    const results = own.map((one) => describeWithRuns(one, () => dev.runs(row.id)))
     const awaited = awaitedHandlers(files, row.type, own).map(() => AWAITED)
     const isAwaited = awaited.length > 0
     const handlers = own.length > 0 ? [...results, ...awaited] : []

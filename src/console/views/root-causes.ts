@@ -7,6 +7,7 @@ import { type ConsumerResources, selectsHandler } from '../../ops/system.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { earliest, type RankedLine, type RootCause } from './banner-line.ts'
 import { handlerLines } from './handler-lines.ts'
+import type { PausedEvents } from './paused-text.ts'
 
 /*
  * Which lines does the console's status banner show? `status` lists each problem alone, as a *concern*, so one outage
@@ -25,7 +26,7 @@ import { handlerLines } from './handler-lines.ts'
 type Status = Pick<
   InternalStatus,
   'at' | 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified' | 'planned'
->
+> & { readonly paused?: PausedEvents | undefined }
 
 /** The kinds of concerns that can get a line. All concerns about the verifier count as one kind. */
 type Kind = Exclude<Concern['kind'], 'retrying' | 'held' | 'paused'> | 'verifier'

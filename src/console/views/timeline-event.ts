@@ -99,20 +99,36 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
   return [...steps, ...history.map(actStep)]
 }
 
+/** If the ledger still says `running`, prefers the result that `dev` recorded for that run, which may be a crash. */
+export function describeWithRuns(row: HandlerState, readRuns: () => readonly HandlerRun[]): HandlerResult {
+  const stored = describeState(row)
+  if (stored.stateName !== 'running') return stored
+
+  const isSameRun = ({ name, token }: HandlerResult): boolean => name === row.name && token === row.token
+  const run = readRuns().find(({ handlers }) => handlers.some(isSameRun))
+  return { ...(run?.handlers.find(isSameRun) ?? stored), ...omitUndefined({ failure: run?.error }) }
+}
+
 function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineHandler {
-  const seen = runs.flatMap(({ at, ms, output, handlers }) =>
-    // Console output is captured per invocation, and one invocation can run several handlers. Show the output only
-    // under the first of them, so that it is not repeated.
+  const seen = runs.flatMap(({ at, ms, output, error, handlers }) =>
+    // What was printed outside the handlers' runs stands only under the first one.
     handlers.flatMap((result, n) =>
-      result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
+      result.name === row.name
+        ? [
+            {
+              ms,
+              ...(result.hasCrashed && omitUndefined({ failure: error })),
+              ...result,
+              at,
+              output: (n === 0 ? output : '') + (result.output ?? ''),
+            },
+          ]
+        : [],
     ),
   )
 
   const stored = describeState(row)
-  // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
-  // process crashed.
-  const recorded = stored.stateName === 'running' ? seen.findLast(({ token }) => token === row.token) : undefined
-  const { name, stateName, text } = recorded ?? stored
+  const { name, stateName, text } = describeWithRuns(row, () => runs)
 
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)

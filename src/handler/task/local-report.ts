@@ -29,6 +29,8 @@ export type Committed = {
 export type LocalReport =
   | { readonly outline: ConsumerOutline }
   | { readonly id: string; readonly handler: string; readonly committed: Committed }
+  /** A call of a handler begins. */
+  | { readonly id: string; readonly handler: string; readonly started: true }
   /** How long one call of a handler took. */
   | { readonly id: string; readonly handler: string; readonly ms: number }
   /**

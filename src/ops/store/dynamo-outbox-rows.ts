@@ -116,6 +116,15 @@ export async function readRowsWithoutData(
   return items.flatMap(foundRow)
 }
 
+/** Reads rows with their bodies, in batches of 100. Omits missing ones. */
+export async function readRowsWithData(system: CheckedSystem, keys: readonly RowKey[]): Promise<readonly FoundRow[]> {
+  const { dynamo: client, outboxTable: tableName, clock } = system
+  if (tableName === undefined) return []
+
+  const distinct = new Map(keys.map((key) => [keyText(key), itemKey(key)]))
+  return (await batchRead({ client, tableName, clock }, [...distinct.values()], {})).flatMap(foundRow)
+}
+
 /**
  * Reads one row with its body, using a strongly consistent read. A grouped event's idempotency key is stored in a
  * separate pointer row. If `key` addresses such a row, this follows the pointer and returns the event's row.

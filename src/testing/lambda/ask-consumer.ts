@@ -7,17 +7,26 @@ import { createFunction, describeFailure, type Runner } from './function.ts'
 
 /**
  * Discovers which event types a consumer subscribes to, by invoking it with an empty SQS batch. Rejects if the function
- * does not start, or with an explanation of this call if it throws an error.
+ * does not start, or with an explanation of this call if it throws an error. If it times out before it reaches a
+ * consumer, `onTimeout` decides.
  */
-export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promise<Subscription> {
+export async function askConsumer(
+  runner: Runner<SqsEvent>,
+  clock: Clock,
+  onTimeout: 'everything' | 'reject' = 'everything',
+): Promise<Subscription> {
   let takes: Subscription = 'everything'
   const report = (said: LocalReport): void => {
     if ('outline' in said) takes = said.outline
   }
 
   const outcome = await createFunction({}, { clock, runner, report }).invoke({ Records: [] })
+  if (outcome.status === 'timeout' && takes === 'everything' && onTimeout === 'reject')
+    throw new Error(`${EMPTY_BATCH}, and that call timed out. Check whether its start-up code waits for something.`)
   if (outcome.status !== 'error') return takes
-  throw isFailedStart(outcome.error) ? outcome.error : new Error(describeFailedCall(describeFailure(outcome)))
+  throw isFailedStart(outcome.error)
+    ? outcome.error
+    : new Error(describeFailedCall(describeFailure(outcome)), { cause: outcome.error })
 }
 
 const EMPTY_BATCH = "To learn a consumer's event types, dynamodb-outbox calls its function with an empty batch"

@@ -42,6 +42,16 @@ ${isDev ? FOR_DEV : ''}
 process.on('disconnect', () => process.exit(1))
 process.on('uncaughtExceptionMonitor', () => request.exit(() => console.error('Nothing has caught this error. Is an await missing in your handler?')))
 const imported = import(url)
+// Node.js keeps the position of an ES module's syntax error to itself, unless the error passes through a vm script.
+imported.catch((error) => {
+  if (!(error instanceof SyntaxError)) return
+  const { stack } = error
+  try {
+    require('node:vm').runInNewContext('throw error', { error }, { displayErrors: true })
+  } catch {
+    if (!error.stack.startsWith('file:')) error.stack = stack
+  }
+})
 // Prints the stack, like Lambda's log.
 imported.catch(console.error)
 const loaded = imported.then((module) => {
@@ -73,7 +83,7 @@ process.on('message', async ({ event, fields, requestId, deadline, scale, report
     const handler = await loaded
     sendToParent({ requestId, response: await request.run(requestId, handler, event, context) })
   } catch (error) {
-    sendToParent({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
+    sendToParent({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error)${isDev ? ', childStack: String(error?.stack)' : ''} } })
   }
 })
 `

@@ -116,6 +116,8 @@ export async function hideTab(page: Page): Promise<void> {
 export async function leadToLog(page: Page): Promise<void> {
   await using shop = await serveSoundShop({ findFunction: () => ({ name: 'shop-fn' }) }, async () => 10 * MINUTE)
   await shop.world.write({})
+  await shop.world.run()
+  const id = await shop.world.write({})
   await shop.world.relayPending()
   shop.world.queue.receive(1)
 
@@ -125,5 +127,8 @@ export async function leadToLog(page: Page): Promise<void> {
   assert.match(log ?? '', /^aws logs filter-log-events .* --function-name shop-fn /)
   assert.equal(doctor, 'npx dynamodb-outbox doctor')
   await examine(page, 'failed-start')
+
+  await page.goto(shop.url(`/event?id=${id}`))
+  await shows(page, '--function-name shop-fn')
   say('the banner leads to the log of a function that does not start')
 }

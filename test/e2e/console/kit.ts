@@ -172,5 +172,6 @@ export async function openShop(page: Page, folder: string, handlers: string, bef
     return Object(answer).events?.[0].id ?? assert.fail(JSON.stringify(answer))
   }
   const visit = (path: string): Promise<unknown> => page.goto(new URL(path, dev.url).href)
-  return { ...dev, save, write, visit, [Symbol.asyncDispose]: () => stop(dev) }
+  const touch = (file: string): Promise<void> => writeFile(join(folder, file), '')
+  return { ...dev, save, touch, write, visit, [Symbol.asyncDispose]: () => stop(dev) }
 }

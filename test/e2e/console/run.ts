@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { hideTab, leadToLog, repairMapping } from './banner.ts'
+import { crashProcess, saveBrokenCode, startBrokenCode } from './broken-code.ts'
 import { copyOneCard, pasteCommand, takeOneCard, useFormsOnce } from './exact-actions.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
@@ -22,6 +23,14 @@ import { failAgain } from './second-failure.ts'
 import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
 import { followOneOrder } from './three-services.ts'
+import {
+  findExactName,
+  listNames,
+  pauseHandler,
+  redriveHeldGroup,
+  separateOutput,
+  showDeployedPause,
+} from './true-lists.ts'
 import { reusePort } from './two-systems.ts'
 
 /**
@@ -58,6 +67,15 @@ const SCENES = [
   copyOneCard,
   useFormsOnce,
   pasteCommand,
+  saveBrokenCode,
+  startBrokenCode,
+  crashProcess,
+  pauseHandler,
+  showDeployedPause,
+  findExactName,
+  listNames,
+  separateOutput,
+  redriveHeldGroup,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

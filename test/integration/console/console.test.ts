@@ -24,6 +24,8 @@ beforeAll(async () => {
     runs: () => [],
     files: () => [],
     unhandled: () => [],
+    crashes: async () => [],
+    notePause: async () => {},
     system: () => expect.unreachable(),
     send: async (event: typeof EVENT) => void (await outbox.transact({ events: [event] })),
     retry: async () => {},
@@ -106,16 +108,14 @@ it.each([
 it('the console is read-only for a deployed system', async () => {
   const to = consoles.deployed
   expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
-  for (const action of ['send', 'send-now', 'retry', 'redrive', 'discard'])
+  for (const action of ['send', 'send-now', 'retry', 'pause', 'resume', 'redrive', 'discard'])
     expect(await ask(`/api/${action}`, { to, body: { select: { all: true } } })).toMatchObject({ status: 404 })
 })
 
 it("the console's API returns an event's payload only if the query string has `data=yes`", async () => {
   expect(await ask('/api/send', { body: EVENT })).toMatchObject({ status: 200 })
   const { events } = (await ask('/api/events?find=placed')).body
-  expect(events).toMatchObject([
-    { type: 'order.placed', key: expect.stringMatching(/^customer-1 \d+$/), state: 'pending' },
-  ])
+  expect(events).toMatchObject([{ type: 'order.placed', key: 'order/1', stateName: 'pending' }])
   const path = `/api/event?id=${events[0].id}`
   expect((await ask(path)).body).not.toHaveProperty('body')
   expect(JSON.parse((await ask(`${path}&data=yes`)).body.body).data).toEqual({ item: 'tea' })

@@ -13,7 +13,7 @@ const SHOWN = {
   page: new URL('file:///'),
   explain: String,
 } as const
-const DEV = { dev: { files: () => [], unhandled: () => [] } as never }
+const DEV = { dev: { files: () => [], unhandled: () => [], crashes: () => [] } as never }
 
 /** Returns helpers that call the console's API in-process. `ask` sends a POST if given a body, and otherwise a GET. */
 function pageOf(options: Pick<ConsoleOptions, 'system' | 'dev'>) {

@@ -48,6 +48,6 @@ it('a handler that was only claimed when its predecessor hung does not appear to
   expect(view.handlers[0]).toMatchObject({ name: 'c/charge', failure })
   expect(textOf(view)).toMatch(/c\/charge.*runs +at most 2\n.*c\/invoice.*runs +1\b/s)
   const runs = () => [{ at: 0, handlers: [{ name: 'c/charge', state: 'done' }] }]
-  const dev = { runs, unhandled: () => [] } as unknown as DevTools
+  const dev = { runs, files: () => [], unhandled: () => [] } as unknown as DevTools
   expect(timelineEventOf({ ...view, depth: 0 }, [], dev).handlers[0]).not.toHaveProperty('runs')
 })

@@ -114,7 +114,7 @@ function Found({ find }: { readonly find: string }) {
         columns={{
           Type: EventLink,
           Source: ({ source }) => source,
-          Key: (event) => event.timer ?? nameOf(event),
+          Key: nameOf,
           State: ({ stateName, progress }) => <StateLabel name={stateName} text={progress} />,
           [isDev ? 'Created' : 'Since']: ({ created }) => <Time at={created} />,
         }}

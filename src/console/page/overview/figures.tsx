@@ -6,7 +6,7 @@ import { totalsOf } from '../status.ts'
 
 /** Shows how many events are in each state. */
 export function Figures({ status }: { readonly status: ApiResponses['status'] }) {
-  const { pending, waiting, workers, consumers, sweepers, dead } = status
+  const { pending, waiting, workers, consumers, sweepers, dead, paused } = status
   const totals = totalsOf(status)
   const queued = messagesIn(consumers.map(({ queue }) => queue))
 
@@ -19,7 +19,12 @@ export function Figures({ status }: { readonly status: ApiResponses['status'] })
         ))}
         <Figure name="in queues" count={consumers.some(({ queue }) => queue.unread) ? undefined : queued} />
         <Figure name="retrying" count={totals.retrying} bad />
-        <Figure name="waiting" count={totals.waiting} more={status.planned?.some(({ capped }) => capped)} />
+        <Figure
+          name="waiting"
+          count={totals.waiting + (paused?.total.count ?? 0)}
+          more={paused?.total.bound === 'at-least' || status.planned?.some(({ capped }) => capped)}
+          fewer={paused?.total.bound === 'at-most'}
+        />
         <Figure name="dead" count={totals.dead} more={dead.capped} bad />
         <Figure name="parked" count={totals.parked} bad />
         <Figure name="scheduled" count={waiting.count} more={waiting.capped} />
@@ -45,14 +50,17 @@ type FigureProps = {
   readonly count: number | undefined
   /** Whether there are more than `count`. */
   readonly more?: boolean | undefined
+  /** Whether there may be fewer than `count`. */
+  readonly fewer?: boolean
   readonly bad?: boolean
 }
 
-function Figure({ name, count, more, bad }: FigureProps) {
+function Figure({ name, count, more, fewer, bad }: FigureProps) {
   const rate = useRate(count)
   return (
     <div class={bad && count ? 'figure bad' : 'figure'}>
       <b>
+        {fewer && !more && '≤ '}
         {count?.toLocaleString('en') ?? '?'}
         {more && '+'}
       </b>{' '}

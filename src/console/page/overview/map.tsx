@@ -5,8 +5,10 @@ import { pluralize } from '../../../ops/format.ts'
 import { backlogText, endText, rateText } from '../../../ops/format-limits.ts'
 import type { LimitStatus } from '../../../ops/status/limits.ts'
 import type { ApiResponses, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
+import { pausedText } from '../../views/paused-text.ts'
 import { useApi } from '../api-client.ts'
 import { eventAddress, Name, NameList, SkippedCheckNotes, StateLabel, useAbout } from '../parts.tsx'
+import { PauseButton } from '../pause-button.tsx'
 import { StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
 
@@ -154,11 +156,13 @@ function onlyFailing({ name }: MapConsumer, mapped: readonly MapHandler[], statu
 type ConsumerProps = { readonly consumer: MapConsumer; readonly pulse: ApiResponses['pulse'] | undefined }
 
 function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps) {
+  const { status } = useContext(StatusContext)
   return (
     <>
       <div class="line">
         <span>
-          <b>{name}</b> <small>{detail}</small>
+          <b>{name}</b> <small>{detail}</small>{' '}
+          {status?.pauses.some((pause) => pause.name === name) && <PauseButton name={name} action="resume" />}
         </span>
         <small>{queueText(pulse, name)}</small>
       </div>
@@ -191,6 +195,8 @@ function HandlerRow({
 }: { readonly handler: MapHandler } & Pick<SystemMap, 'links'>) {
   const { status } = useContext(StatusContext)
   const open = status?.handlers.find((one) => one.name === name)
+  const hasOwnPause = status?.pauses.some((pause) => pause.name === name)
+  const events = status?.paused?.byPause[name]
   const from = links
     .filter((link) => link.to === name && link.from !== '')
     .map((link) => link.from)
@@ -217,6 +223,10 @@ function HandlerRow({
             </a>
           ))}
         {unrouted && <StateLabel name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
+        {events !== undefined && events.count > 0 && <StateLabel name="waiting" text={pausedText(events)} />}
+        {status && (hasOwnPause || !isPaused(name, status)) && (
+          <PauseButton name={name} action={hasOwnPause ? 'resume' : 'pause'} />
+        )}
       </div>
       <small>
         {takes.length > 0 ? (

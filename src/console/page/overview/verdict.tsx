@@ -3,9 +3,10 @@ import { formatDuration, pluralize } from '../../../ops/format.ts'
 import { mergeAlike } from '../../../ops/unchecked.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import type { RootCause, Screen } from '../../views/banner-line.ts'
+import { useApi } from '../api-client.ts'
 import { Collapsible, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
-import { Command, ErrorAlert, eventAddress, Notes, ShellLine, Time } from '../parts.tsx'
+import { Command, ErrorAlert, eventAddress, Notes, ShellLine, Time, useAbout } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
 const STEPS = {
@@ -32,7 +33,10 @@ type VerdictProps = {
  */
 export function Verdict(page: VerdictProps) {
   const { status, error } = useContext(StatusContext)
-  if (status === undefined || error !== undefined)
+  const { isDev } = useAbout()
+  const asked = useApi('dev-problems', { every: isDev ? 400 : undefined })
+  const local = isDev ? asked.data.value : { causes: [], isLoading: false }
+  if (status === undefined || local === undefined || error !== undefined)
     return (
       <section class={error === undefined ? 'verdict' : 'verdict bad'}>
         <h1>{error === undefined ? 'Checking …' : 'The state is unknown'}</h1>
@@ -40,9 +44,10 @@ export function Verdict(page: VerdictProps) {
       </section>
     )
 
-  const { causes, notes, at } = status
+  const { notes, at } = status
+  const causes = [...local.causes, ...status.causes]
   const unchecked = mergeAlike(status.unchecked ?? [])
-  const [mood, headline] = judge(status, page)
+  const [mood, headline] = judge({ ...status, causes }, local.isLoading, page)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -107,12 +112,15 @@ function Remarks({ notes, summary }: { readonly notes: readonly string[]; readon
 
 function judge(
   status: ApiResponses['status'],
+  isLoading: boolean,
   { findings, hasUnreadParts }: VerdictProps,
 ): readonly [mood: string, headline: string] {
   const { concerns, causes, unchecked = [] } = status
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${formatDuration(now.value - first)}` : ''
   if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
+
+  if (isLoading) return ['warning', 'Your code is loading …']
 
   const problems = findings?.findings?.filter(({ advice, note }) => !advice && !note) ?? []
   const inDeployment = `The deployment has ${pluralize(problems.length, 'problem')}, listed below`

@@ -1,4 +1,5 @@
 import { useSignal } from '@preact/signals'
+import { useContext } from 'preact/hooks'
 import { useLocation, useRoute } from 'preact-iso/router'
 import { commandLine } from '../../../ops/command-line.ts'
 import { pluralize } from '../../../ops/format.ts'
@@ -20,10 +21,12 @@ import {
   Name,
   NameList,
   Notes,
+  ShellLine,
   SkippedCheckNotes,
   StateLabel,
   useAbout,
 } from '../parts.tsx'
+import { StatusContext } from '../status.ts'
 import { Timeline } from '../timeline.tsx'
 
 export function EventScreen() {
@@ -83,6 +86,12 @@ function EventOf() {
               </p>
             ))}
             {event.notAcceptedBy && <p class="failure">Not accepted by {event.notAcceptedBy.join(', ')}.</p>}
+            {event.notLoaded?.map((text) => (
+              <p key={text} class="failure">
+                {text}
+              </p>
+            ))}
+            <FailedStarts event={event} />
             {event.notes.map((note) => (
               <p key={note} class={event.lost && 'failure'}>
                 {note}
@@ -121,6 +130,24 @@ function EventOf() {
           </section>
         </div>
       )}
+    </>
+  )
+}
+
+/** Shows the log of each deployed consumer that has yet to start the event, and whose function may not start at all. */
+function FailedStarts({ event: { owedBy } }: { readonly event: EventDetails }) {
+  const { failedStarts = [] } = useContext(StatusContext).status ?? {}
+  const awaited = owedBy.filter(({ state }) => state === 'not started')
+  return (
+    <>
+      {failedStarts
+        .filter(({ consumer }) => awaited.some(({ name }) => name.startsWith(`${consumer}/`)))
+        .map(({ text, shell }) => (
+          <div key={text}>
+            <p class="failure">{text}:</p>
+            <ShellLine line={shell} />
+          </div>
+        ))}
     </>
   )
 }
@@ -191,11 +218,12 @@ function Pages({ event: { id, event, chain } }: { readonly event: EventDetails }
   )
 }
 
-function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly event: EventDetails }) {
+function Facts({ event: { id, event, row, timeline, forgotten, owedBy } }: { readonly event: EventDetails }) {
   const { source, key, group } = event ?? row ?? {}
   const facts = {
     id,
     source,
+    timer: timeline.find((one) => one.id === id)?.timer,
     key,
     group: group && source ? <a href={groupAddress({ source, group })}>{group}</a> : group,
     sequence: event?.sequence,

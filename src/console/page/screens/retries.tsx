@@ -2,9 +2,10 @@ import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import { pluralize } from '../../../ops/format.ts'
 import { failedBeforeTurn } from '../../../ops/format-limits.ts'
-import type { Retry } from '../../../ops/show/list-retries.ts'
+import type { ListedRetry } from '../../views/api.ts'
 import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
+import { pausedText } from '../../views/paused-text.ts'
 import { postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import {
@@ -24,6 +25,7 @@ import {
   Time,
   useAbout,
 } from '../parts.tsx'
+import { PauseButton } from '../pause-button.tsx'
 import { StatusContext } from '../status.ts'
 
 export function RetriesScreen() {
@@ -38,19 +40,28 @@ function Retries() {
   const { data, error } = useApi('retries', { every: isDev ? 1500 : 30_000, query })
   const { next, unchecked } = data.value ?? {}
   const items = data.value?.items.filter((retry) => !isPaging(retry))
-  const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
+  const { status } = useContext(StatusContext)
+  const { pauses = [], concerns = [], paused } = status ?? {}
+  // `status` has one concern for each pause, in the same order.
+  const texts = concerns.filter(({ kind }) => kind === 'paused')
 
   return (
     <>
       <h1>Retries</h1>
       <ErrorAlert text={error.value} />
       <Loading data={data} error={error} />
-      <TruncatedList items={pauses} noun="pauses" most={3} isUrgent={() => true}>
+      <TruncatedList
+        items={pauses.map(({ name }, n) => ({ name, events: paused?.byPause[name], ...texts[n] }))}
+        noun="pauses"
+        most={3}
+        isUrgent={() => true}
+      >
         {(shown) =>
-          shown.map(({ text, command }) => (
+          shown.map(({ name, events, text, command }) => (
             <section key={text}>
               <p>
-                <StateLabel name="paused" /> {text}.
+                <StateLabel name="paused" /> {text}
+                {events && `: ${pausedText(events)}`}. <PauseButton name={name} action="resume" />
               </p>
               {command !== undefined && <Command args={command} />}
             </section>
@@ -127,7 +138,7 @@ function Totals() {
  * Renders one section of the Retries screen: the events that are retrying or waiting in the same handler for the same
  * reason.
  */
-function Alike({ first, all }: { readonly first: Retry; readonly all: readonly Retry[] }) {
+function Alike({ first, all }: { readonly first: ListedRetry; readonly all: readonly ListedRetry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first
   const isPlanned = first.planned !== undefined && !first.putOff
@@ -159,17 +170,17 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
               {EventLink(retry)} <small>{nameOf(retry)}</small>
             </>
           ),
-          ...(!isSame && { Why: (retry: Retry) => retry.reason }),
-          ...(all.some(({ pages }) => pages) && { Written: ({ pages = 0 }: Retry) => pluralize(pages, 'page') }),
-          ...(all.some(({ attempts }) => attempts > 0) && { Attempts: ({ attempts }: Retry) => attempts }),
+          ...(!isSame && { Why: (retry: ListedRetry) => retry.reason }),
+          ...(all.some(({ pages }) => pages) && { Written: ({ pages = 0 }: ListedRetry) => pluralize(pages, 'page') }),
+          ...(all.some(({ attempts }) => attempts > 0) && { Attempts: ({ attempts }: ListedRetry) => attempts }),
           Since: ({ since }) => <Time at={since} />,
-          Next: ({ id, nextAt }) =>
+          Next: ({ id, nextAt, hasCrashed }) =>
             state === 'running' ? (
               <small>runs now</small>
             ) : (
               <>
                 <DueTime at={nextAt} />{' '}
-                {isDev && !isPlanned && !turn && (
+                {isDev && !isPlanned && !turn && !hasCrashed && (
                   <ActionButton run={() => postAction('retry', { id, handler })}>Retry now</ActionButton>
                 )}
               </>

@@ -28,7 +28,7 @@ export function TimersScreen() {
           columns={{
             Type: EventLink,
             Source: ({ source }) => source,
-            Name: (event) => event.timer ?? nameOf(event),
+            Name: nameOf,
             Fires: ({ due = 0 }) => (
               <>
                 {formatTime(due)} <Time at={due} />

@@ -12,7 +12,7 @@ import {
 } from '../../../ops/verify/format-findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { ErrorAlert, eventAddress, NameList, SkippedCheckNotes, Table, Time } from '../parts.tsx'
+import { ErrorAlert, eventAddress, NameList, nameOf, SkippedCheckNotes, Table, Time } from '../parts.tsx'
 import { OvertakenGroups, RepairButtons } from './repair-buttons.tsx'
 
 type RunResultProps = {
@@ -155,7 +155,7 @@ function LossTable({ events, names }: Omit<LossesProps, 'unaccounted'>) {
       keyOf={({ id, consumer }) => `${consumer} ${id}`}
       empty="Their ids are not stored."
       columns={{
-        Event: ({ id }) => <a href={eventAddress(id, names?.[id])}>{id}</a>,
+        Event: ({ id }) => <a href={eventAddress(id, names?.[id])}>{nameOf({ ...names?.[id], id })}</a>,
         ...(events.some(({ key }) => key) && { Key: ({ key }: UnaccountedEvent) => key }),
         Consumer: ({ consumer }) => consumer,
         'Not finished by': ({ handlers }) =>

@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict'
+import type { Page } from 'playwright-core'
+import { on, permanentError } from '../../../src/consumer/index.ts'
+import { pause } from '../../../src/ops/index.ts'
+import { serveShop } from './deployed.ts'
+import { examine, open, openShop, press, say, shows } from './kit.ts'
+
+const figure = (page: Page, text: RegExp): Promise<void> => page.locator('.figure', { hasText: text }).waitFor()
+const handling = (page: Page, name: string) => page.locator('.handling', { hasText: name })
+
+export async function pauseHandler(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(
+    page,
+    folder,
+    `on('order.placed', 'ship', () => {}), on('order.paid', 'bill', () => {})`,
+  )
+  await shop.write({ key: 'before' })
+  await page.getByRole('row', { name: 'before' }).locator('.handled').waitFor()
+
+  await page.locator('.handler', { hasText: 'shop/ship' }).getByRole('button', { name: 'Pause' }).click()
+  await page.locator('.handler .paused').waitFor()
+  for (const event of [{ group: 'a' }, { group: 'a' }, {}, { type: 'order.paid' }]) await shop.write(event)
+  await figure(page, /^3 .*waiting$/)
+  await shows(page, /shop\/ship is paused by console.*: 3 events wait for it/)
+  await examine(page, 'paused')
+
+  await open(page, 'Retries')
+  await press(page, 'Resume')
+  await open(page, 'Overview')
+  await figure(page, /^0 .*waiting$/)
+  await page.locator('td .handled').nth(4).waitFor()
+  say('a pause shows its waiting events, and the page can set and end it')
+}
+
+export async function showDeployedPause(page: Page): Promise<void> {
+  await using shop = await serveShop()
+  await pause(shop.world.system, { name: 'shop', by: 'ann' })
+  for (const key of ['a', 'b']) await shop.world.write({ key })
+  await shop.world.run()
+
+  await page.goto(shop.url())
+  await figure(page, /^2 .*waiting$/)
+  await open(page, 'Retries')
+  await shows(page, '2 events wait for it')
+  assert.equal(await page.getByRole('button', { name: /Pause|Resume/ }).count(), 0)
+  say('a deployed pause shows its waiting events, and has no button')
+}
+
+const TOMORROW = Date.now() + 86_400_000
+
+/** Each exact name is older than the events that contain it. */
+const NAMED = [
+  { key: 'order/1' },
+  { key: 'order/10', deliverAt: TOMORROW },
+  { timer: 'unpaid/1', deliverAt: TOMORROW },
+  { key: 'unpaid/12', deliverAt: TOMORROW },
+]
+
+async function searchExactly(page: Page): Promise<void> {
+  for (const [exact, partial] of [
+    ['order/1', 'order/10'],
+    ['unpaid/1', 'unpaid/12'],
+  ] as const) {
+    await page.getByRole('searchbox').fill(exact)
+    await press(page, 'Search')
+    await page.waitForFunction(
+      (keys) => [...document.querySelectorAll('td[data-head=Key]')].map((one) => one.textContent).join() === keys,
+      `${exact},${partial}`,
+    )
+  }
+}
+
+export async function findExactName(page: Page, folder: string): Promise<void> {
+  await using deployed = await serveShop()
+  for (const event of NAMED) await deployed.world.write(event)
+  await deployed.world.run()
+  await page.goto(deployed.url())
+  await searchExactly(page)
+
+  await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => {})`)
+  for (const event of NAMED) await shop.write(event)
+  await searchExactly(page)
+  say('a search lists the exact match first')
+}
+
+export async function listNames(page: Page, folder: string): Promise<void> {
+  const cell = (name: string): Promise<void> => page.getByRole('cell', { name, exact: true }).waitFor()
+  await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => { throw new Error('down') })`)
+  const id = await shop.write({ timer: 'unpaid/1', deliverAt: TOMORROW })
+  await shop.write({ type: 'order.lost', group: 'ann', key: 'order/2' })
+  for (const name of ['unpaid/1', 'order/2']) await cell(name)
+
+  await shop.visit(`/event?id=${id}`)
+  await page.locator('.timeline h3', { hasText: 'unpaid/1' }).waitFor()
+  await press(page, 'Send now')
+  await open(page, 'Retries')
+  await page.locator('td', { hasText: 'unpaid/1' }).waitFor()
+
+  await using deployed = await serveShop(undefined, {
+    handlers: [on('order.placed', 'ship', () => Promise.reject(permanentError('down')))],
+  })
+  await deployed.world.write({ timer: 'unpaid/3', deliverAt: deployed.world.clock.now() })
+  await deployed.world.run()
+  await page.goto(deployed.url('/dead-letters'))
+  await cell('unpaid/3')
+  say("lists have a timer's name and an event's key")
+}
+
+export async function separateOutput(page: Page, folder: string): Promise<void> {
+  const prints = (name: string): string => `on('order.placed', '${name}', () => console.log('from ${name}'))`
+  await using shop = await openShop(page, folder, `${prints('ship')}, ${prints('bill')}`)
+  await shop.visit(`/event?id=${await shop.write({})}`)
+  await page.locator('.handling .handled').nth(1).waitFor()
+
+  for (const name of ['ship', 'bill']) {
+    await handling(page, `shop/${name}`).getByText('Output').click()
+    assert.equal((await handling(page, `shop/${name}`).locator('pre').textContent())?.trim(), `from ${name}`)
+  }
+  say("each handler's output stands under that handler")
+}
+
+const HOLDS = `on('order.placed', 'ship', ({ key }) => {
+  console.log('shipping', key)
+  if (key === 'third' || !existsSync('fixed')) throw permanentError('no truck for ' + key)
+}, { onDeadLetter: 'hold' })`
+
+/** The parked events run in the invocation of the redriven one. The last of them becomes the next dead letter. */
+export async function redriveHeldGroup(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, HOLDS, `import { existsSync } from 'node:fs'`)
+  const ids: string[] = []
+  for (const key of ['first', 'second', 'third']) ids.push(await shop.write({ key, group: 'ann' }))
+  await open(page, 'Dead letters')
+  await page.locator('td .parked').nth(1).waitFor()
+
+  await shop.touch('fixed')
+  await press(page, 'Redrive …')
+  await press(page, 'Redrive')
+  await page.getByRole('row', { name: 'third' }).locator('.dead').waitFor()
+
+  await shop.visit(`/event?id=${ids[1]}`)
+  await page
+    .locator('.steps > li', { hasText: /handled · \d+ ms/ })
+    .getByText('Output')
+    .click()
+  await shows(page, 'shipping second')
+  for (const [n, key] of [
+    [0, 'first'],
+    [2, 'third'],
+  ] as const) {
+    await shop.visit(`/event?id=${ids[n]}`)
+    await page.locator('.steps .failure', { hasText: `no truck for ${key}` }).waitFor()
+  }
+  say("a parked event's run and its error are in its own timeline")
+}
