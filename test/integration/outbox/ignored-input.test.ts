@@ -1,16 +1,16 @@
 import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, vi } from 'vitest'
-import { createOutbox } from '../../../src/index.ts'
+import { createOutbox, type Logger } from '../../../src/index.ts'
 import { DAY } from '../../support/durations.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: 'secret' }
 
-function setup() {
+function setup(logger?: Logger) {
   const shop = openWiredShop()
   const warn = vi.fn()
   const { dynamo: client, outboxTable: tableName, clock } = shop.direct
-  const outbox = createOutbox({ client, tableName, clock, logger: { info: warn, warn, error: warn } })
+  const outbox = createOutbox({ client, tableName, clock, logger: logger ?? { info: warn, warn, error: warn } })
   return { shop, outbox, warn }
 }
 
