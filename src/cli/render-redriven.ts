@@ -97,31 +97,23 @@ export function notDiscardedNotes(spared: HandlerCounts = {}, byId: boolean): re
 
 const NAMED_GROUPS = 5
 
-/**
- * Returns the warnings about the order in which redriven events run, the worst first. `discarded` has the dead letters
- * that `--as` has left. They block nothing, because their parked events move to the new name.
- */
-export function orderWarnings(
-  outcomes: readonly RedriveOutcome[],
-  discarded: readonly DeadItem[] = [],
-): readonly Block[] {
-  const selected = new Set([...outcomes, ...discarded].map(({ id }) => id))
-  const heads = new Set(
-    outcomes.flatMap(({ behind }) => (behind === undefined || selected.has(behind) ? [] : [behind])),
-  )
-  const stillParked = (id: string): string =>
-    `! Parked events do not run before ${shellQuote(id)}. Redrive or discard that dead letter.`
-
-  const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
+/** Returns the warnings about the order in which redriven events run, the worst first. */
+export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Block[] {
+  const sent = outcomes.filter(({ outcome }) => outcome !== 'kept')
+  const kept = outcomes.filter(({ outcome }) => outcome === 'kept')
+  const blocked = new Map(sent.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
     `! ${shellQuote(one.id)} goes to the end of its group, behind ${shellQuote(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
 
   return [
-    describeOvertaken(outcomes),
+    describeOvertaken(kept, KEPT_FOR_ORDER),
+    describeOvertaken(sent, 'so this redrive can overwrite a newer state. See "Later events" in the runbook.'),
     truncatedList([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
-    truncatedList([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
   ]
 }
+
+const KEPT_FOR_ORDER =
+  'so their dead letters are kept: a redrive can overwrite a newer state. Follow "Later events" in the runbook, and then discard them, or add --out-of-order.'
 
 const OVERTAKEN = { yes: 'were handled or are on their way', unknown: 'may have been handled' } as const
 
@@ -129,15 +121,12 @@ const OVERTAKEN = { yes: 'were handled or are on their way', unknown: 'may have 
  * Warns that redriven events run after newer events of their groups. It offers no `replay` to paste, because that
  * would repeat the calls of a handler that charges or sends.
  */
-function describeOvertaken(outcomes: readonly RedriveOutcome[]): Block {
+function describeOvertaken(outcomes: readonly RedriveOutcome[], consequence: string): Block {
   const clauses = Object.entries(OVERTAKEN).flatMap(([kind, verb]) => {
     const groups = [...new Set(outcomes.filter(({ overtaken }) => overtaken === kind).map(groupText))]
     const more = groups.length > NAMED_GROUPS ? ` and ${groups.length - NAMED_GROUPS} more (--json lists all)` : ''
     return groups.length === 0 ? [] : `of ${groups.slice(0, NAMED_GROUPS).join(', ')}${more} ${verb}`
   })
 
-  return (
-    clauses.length > 0 &&
-    `! Later events ${clauses.join(', and those ')}, so this redrive can overwrite a newer state. See "Later events" in the runbook.`
-  )
+  return clauses.length > 0 && `! Later events ${clauses.join(', and those ')}, ${consequence}`
 }

@@ -20,9 +20,9 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
    */
   readonly key?: string | undefined
   /**
-   * Events with the same `source` and group are delivered in order, such as all events of one customer. They overtake a
-   * dead letter, except in its own handler if that has `onDeadLetter: 'hold'`. Allows the same characters as `key`.
-   * Default: none, also for a follow-up event, so the event has no order.
+   * Events with the same `source` and group are delivered in order, such as all events of one customer. A consumer lets
+   * them wait behind a dead letter, except in handlers with `onDeadLetter: 'continue'`. Allows the same characters as
+   * `key`. Default: none, also for a follow-up event, so the event has no order.
    */
   readonly group?: string | undefined
   /**
@@ -41,9 +41,8 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   /**
    * Delivers the event at this time, at most one year from now. Accepts the same formats as `time`. Until that time,
    * you can cancel the event with `cancels`. It cannot have a `group`, so it can overtake a group's events. To act
-   * after them, let its handler commit a follow-up event with their `source` and `group`. Handle that under their
-   * handler's name, with `onDeadLetter: 'hold'`. For a deployed handler, that is a rename. See "Timers and groups" in
-   * docs/guides/timers.md. Default: now.
+   * after them, let its handler commit a follow-up event with their `source` and `group`. Handle that in the same
+   * consumer. See "Timers and groups" in docs/guides/timers.md. Default: now.
    */
   readonly deliverAt?: Date | string | number | undefined
   /**

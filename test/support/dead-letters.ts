@@ -12,7 +12,7 @@ export function redriveQueue(
   select: Selection = { all: true },
 ): Promise<RedriveSummary> {
   const consumers = [{ name: 'shop', ledgerTable, queueUrl, deadLetterQueueUrl }]
-  return redrive({ dynamo, sqs, clock, consumers }, { select, by: 'me' })
+  return redrive({ dynamo, sqs, clock, consumers }, { select, by: 'me', outOfOrder: true })
 }
 
 export type Letter = {

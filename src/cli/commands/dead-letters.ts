@@ -7,8 +7,8 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
-import { holdText } from '../../ops/status/concerns.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
+import { holdText, releaseOf } from '../../ops/stored-messages/held-groups.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
@@ -50,9 +50,13 @@ export function deadLettersCommand(io: Io): Command {
     }).finally(progress.end)
 
     const { items, ...rest } = found
+    const deployed = system.consumers?.flatMap(({ handlers = [] }) => handlers) ?? []
     return {
       json: each ? found : { ...rest, total: items.length },
-      text: [each ? describeEach(found) : describeGroups(found), describeSummary(found, { each, seen, cause })],
+      text: [
+        each ? describeEach(found) : describeGroups(found),
+        describeSummary(found, { each, seen, cause, deployed }),
+      ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
       ok: items.length + found.hidden === 0,
     }
@@ -114,10 +118,16 @@ export const SEE_ALL = '`dead-letters` without a selection shows the names and f
 /**
  * Input for the summary below the list of dead letters. `each` and `cause` come from the flags `--each` and `--cause`.
  * `seen` counts all ledger rows and DLQ messages that were read, whether or not they matched the filter.
+ * `deployed` has the handlers that the deployment declares.
  */
-type SummaryInput = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
+type SummaryInput = {
+  readonly each: boolean
+  readonly seen: number
+  readonly cause: string | undefined
+  readonly deployed: readonly string[]
+}
 
-function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput): Block {
+function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: SummaryInput): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
@@ -139,6 +149,7 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
     redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
+    [...new Set(holds.map((hold) => `${releaseOf(hold, deployed).text}.`))],
     queueNotes(found),
     !each &&
       seen === 0 &&

@@ -63,14 +63,16 @@ type ReportWording = {
 }
 
 export async function redriveReport(context: Context, acted: ActionResult): Promise<Report> {
-  const { filter, ids, cause, summary, outcomes, discarded } = acted
+  const { filter, ids, cause, summary, outcomes } = acted
   const isAll = ids === undefined && cause === undefined && Object.keys(filter).length === 0
-  const handlers = outcomes.map(({ handler }) => context.options.as ?? handler)
+  const handlers = outcomes
+    .filter(({ outcome }) => outcome !== 'kept')
+    .map(({ handler }) => context.options.as ?? handler)
   return report(context, acted, {
     done: 'redriven',
     left: isAll ? 'dead again' : 'not selected',
     lists: 'repeat',
-    dangers: orderWarnings(outcomes, discarded),
+    dangers: orderWarnings(outcomes),
     warnings: summary.aborted ? [] : await pauseNotes(context.system, handlers),
     next: [summary.planned > 0 && addYes(), summary.done > 0 && commandBlock('dead-letters', 'Next: ')],
   })

@@ -43,6 +43,7 @@ type Options = Filter &
     readonly related?: boolean
     readonly unfinished?: boolean
     readonly as?: string
+    readonly outOfOrder?: boolean
     readonly perSecond?: string
     readonly retrying?: boolean
     readonly parked?: boolean
@@ -76,6 +77,7 @@ export function redriveCommand(io: Io): Command {
   const filters = FILTER_NAMES.filter((flag) => flag !== 'type')
   const command = addSelection(systemCommand<Options>(REDRIVE, io, redrive), 'repeat', filters)
     .option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
+    .option('--out-of-order', 'also send dead letters that later events of their group have overtaken')
     .option('--per-second <events>', 'send at most this many events per second')
   return addConfirmOptions(command)
 }
@@ -181,14 +183,14 @@ async function act(
   perSecond?: number,
 ): Promise<ActionResult | undefined> {
   const { filter, ids, cause } = selected
-  const { all, as, retrying, parked, reason, yes = false } = options
+  const { all, as, outOfOrder, retrying, parked, reason, yes = false } = options
   const outcomes: RedriveOutcome[] = []
   const discarded: DeadItem[] = []
   const progress = showProgress(io, cause === undefined ? 'dead letters read' : 'effects and dead letters read')
   const request = {
     select: { ...filter, ...omitUndefined({ ids, cause, all }) },
     by: operatorName(options.by, io),
-    ...omitUndefined({ reason, as, retrying, parked, perSecond }),
+    ...omitUndefined({ reason, as, outOfOrder, retrying, parked, perSecond }),
     dryRun: !yes,
     signal: io.signal,
     onProgress: progress.seen,

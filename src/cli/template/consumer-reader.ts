@@ -65,8 +65,8 @@ function declarationOf(options: unknown): ConsumerDeclaration {
 }
 
 function settingsOf(handler: unknown): object {
-  const { name, types, timeoutSeconds, emits, replayable, rateLimit } = Object(handler)
-  return { name, types, timeoutSeconds, emits, replayable, rateLimit }
+  const { name, types, timeoutSeconds, emits, replayable, onDeadLetter, rateLimit } = Object(handler)
+  return { name, types, timeoutSeconds, emits, replayable, onDeadLetter, rateLimit }
 }
 
 function describe(error: unknown, depth = 0): string {

@@ -9,6 +9,7 @@ import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.
 import { type DeadLetter, readStoredLetters, type StoredLetters } from '../stored-messages/stored-letters.ts'
 import { createDiscardAction } from './discard-action.ts'
 import { type ActionRun, CONCURRENCY, resolveTargets, startRun } from './letter-run.ts'
+import type { Followers } from './parked-followers.ts'
 import { createRedriveAction } from './redrive-action.ts'
 import { startVisit, visitCopies } from './visit-copies.ts'
 
@@ -21,6 +22,7 @@ export type RunTotals = {
   /** The copies that were already stale before this run, and that it has deleted. */
   readonly cleared?: number
   readonly onlyQueued?: readonly OnlyQueued[]
+  readonly followers?: Followers | undefined
 }
 
 /**
@@ -64,7 +66,8 @@ export async function actOnLetters(given: ActionRun, act: HistoryEntry): Promise
 
   // Step 4.
   await resolveTargets(run, action, run.pending.takeAll()).catch(cleanUpAndThrow)
-  if (dryRun) return { ...inDlqs, onlyQueued }
+  const followers = await action.findFollowers?.()
+  if (dryRun) return { ...inDlqs, onlyQueued, followers }
 
   // Step 5. `leave` records and counts the copies of resolved dead letters that SQS never returned.
   await action.afterAll?.()
@@ -72,7 +75,13 @@ export async function actOnLetters(given: ActionRun, act: HistoryEntry): Promise
   for (const { leave } of inDlqs.queues) leftover += await leave([...run.resolved.values()])
   if (!signal?.aborted) await deleteStaleLetters(stored.finished)
 
-  return { hidden: inDlqs.hidden, leftover, ...omitUndefined({ cleared: visit.cleared || undefined }), onlyQueued }
+  return {
+    hidden: inDlqs.hidden,
+    leftover,
+    ...omitUndefined({ cleared: visit.cleared || undefined }),
+    onlyQueued,
+    followers,
+  }
 }
 
 /**

@@ -28,9 +28,10 @@ const DENIED = 'whether the new name has discarded an event: that needs dynamodb
 export function createDiscardCheck(from: string, as: string, unchecked: SkippedChecks): DiscardCheck {
   const found = new Map<string, DeadItem>()
   let hasPages = false
+  let isHeld = false
 
   const check = async (target: LetterTarget): Promise<readonly LetterTarget[]> => {
-    const { ledger, id, name, tag, item } = target.letter
+    const { ledger, id, name, tag, item, hold } = target.letter
     const { ledgerEntries = [], forgotten } = (await ifAllowed(readEvent(ledger, id), DENIED, unchecked)) ?? {}
     const old = ledgerEntries.find((one) => one.name === name)
     const renamed = ledgerEntries.find((one) => one.name === as)
@@ -38,6 +39,7 @@ export function createDiscardCheck(from: string, as: string, unchecked: SkippedC
     if (isDone(old?.row) || !keepsItsId(old ?? renamed, target.copy)) return []
 
     found.set(tag, item)
+    isHeld ||= hold !== undefined
     hasPages ||= old !== undefined && hasCursor(old)
     return [target]
   }
@@ -50,8 +52,11 @@ export function createDiscardCheck(from: string, as: string, unchecked: SkippedC
       if (ids.length === 0) return []
 
       const pages = hasPages ? ` A replay repeats the pages that ${from} has committed.` : ''
+      const held = isHeld
+        ? ' A held group cannot be replayed, so its parked events run first: let this redrive release them, and add --out-of-order when you repeat it.'
+        : ''
       return [
-        `${pluralize(ids.length, 'event stays', 'events stay')} under ${from}, because ${as} has discarded and would drop ${ids.length === 1 ? 'it' : 'them'}: ${listGroups(ids, maxIds)}. To run such an event, pass its id to \`replay\` with --handler ${shellQuote(as)} --with-discarded, and repeat this redrive once it is handled.${pages} If you do not need it, or finish it by hand because the outbox table does not have it, pass its id to \`discard\` with --handler ${shellQuote(from)}.`,
+        `${pluralize(ids.length, 'event stays', 'events stay')} under ${from}, because ${as} has discarded and would drop ${ids.length === 1 ? 'it' : 'them'}: ${listGroups(ids, maxIds)}. To run such an event, pass its id to \`replay\` with --handler ${shellQuote(as)} --with-discarded, and repeat this redrive once it is handled.${held}${pages} If you do not need it, or finish it by hand because the outbox table does not have it, pass its id to \`discard\` with --handler ${shellQuote(from)}.`,
       ]
     },
   }

@@ -11,6 +11,7 @@ import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-a
 import type { SkippedChecks } from '../unchecked.ts'
 import { createSelector, type Selector, type SelectorOptions } from './choose-letters.ts'
 import type { DiscardCheck } from './discarded-under-new-name.ts'
+import type { Followers } from './parked-followers.ts'
 import type { CallCheck } from './uncertain-calls.ts'
 import type { UnstoppedHandlers } from './unstopped-handlers.ts'
 
@@ -23,6 +24,7 @@ import type { UnstoppedHandlers } from './unstopped-handlers.ts'
 /** One run of `redrive` or `discard`. */
 export type ActionRun = SelectorOptions & {
   readonly dryRun?: boolean
+  readonly outOfOrder?: boolean
   readonly perSecond?: number
   readonly signal?: AbortSignal
   readonly pace: Pace
@@ -79,6 +81,8 @@ export type Action = {
   readonly afterCopies?: (copies: readonly DlqCopy[]) => Promise<void>
   /** Called after the last dead letter, except in a dry run. */
   readonly afterAll?: () => Promise<void>
+  /** Says what happens to the parked events, once all results are known. */
+  readonly findFollowers?: () => Promise<Followers>
   /** Called instead of `afterAll` if resolving the dead letters or reading the DLQs throws. */
   readonly afterError?: () => Promise<void>
 }

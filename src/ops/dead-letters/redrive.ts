@@ -37,8 +37,9 @@ import { eachDeadRow } from './dead-rows.ts'
 import { discardRow } from './discard-row.ts'
 import { createDiscardCheck } from './discarded-under-new-name.ts'
 import { identifyDeadRow } from './identify-dead-row.ts'
+import { keepIfOvertaken } from './keep-overtaken.ts'
 import type { ActionRun, LetterResult } from './letter-run.ts'
-import { createParkedCounter } from './parked-followers.ts'
+import { blockerWarnings, followerNotes, NO_FOLLOWERS } from './parked-followers.ts'
 import { createCallCheck } from './uncertain-calls.ts'
 import { noteUnreadPlaces } from './unread-places.ts'
 import { trackUnstoppedHandlers } from './unstopped-handlers.ts'
@@ -69,7 +70,12 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof RedriveOptions, true>
 
-type RenameOptions = {
+type SendOptions = {
+  /**
+   * Also sends the dead letters whose `overtaken` is set. Such an event runs after later events of its group, and can
+   * overwrite a newer state. Default: false, so it is `kept`, and so are its handler's later dead letters in the group.
+   */
+  readonly outOfOrder?: boolean
   /**
    * If you have renamed the handler in `select.handler`, pass its new name as `consumer/handler`. The name is checked
    * against the consumer's `handlers` in the deployment's configuration, and the call fails if it is not there. If the
@@ -102,7 +108,7 @@ export type RedriveOutcome = DeadItem & {
    * `yes` if this handler has handled later events of the group or will get them first, so that the redriven event may
    * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, other handlers
    * count only in `warnings`. `unknown` if this could not be checked, for example because the rows of the
-   * later events have expired. Set only by a redrive.
+   * later events have expired. Set only by a redrive, which keeps such a dead letter unless you set `outOfOrder`.
    */
   readonly overtaken?: 'yes' | 'unknown'
   /**
@@ -174,8 +180,8 @@ export type RedriveSummary = WithSkippedChecks &
  * destination had rejected can swap if their group gets a new event before the next sweep, or if the first of them
  * fails again.
  *
- * Parked events run right after their own dead letter, so they can overtake a dead letter of another handler. Read
- * `warnings` and each outcome's `overtaken` in a dry run first.
+ * A dead letter that later events of its group have overtaken is `kept`, unless you set `outOfOrder`. If only another
+ * handler is ahead, it is sent with a warning, so read `warnings` in a dry run first.
  *
  * You can interrupt the call at any time, repeat it for the rest, and run it concurrently. A message is deleted from
  * the dead-letter queue only after the consumer's queue has accepted it. Events that fail again during the redrive stay
@@ -190,8 +196,8 @@ export type RedriveSummary = WithSkippedChecks &
  * const { done, kept } = await redrive(system, { select: { handler: 'shipping/ship' }, by: 'night-job' })
  * console.log(`${done} sent again, ${kept} left`)
  */
-export async function redrive(system: OutboxSystem, given: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
-  const options = checkOptions('redrive', given, { ...OPTIONS, as: true })
+export async function redrive(system: OutboxSystem, given: RedriveOptions & SendOptions): Promise<RedriveSummary> {
+  const options = checkOptions('redrive', given, { ...OPTIONS, as: true, outOfOrder: true })
   const { as } = options
   if (as === undefined) return actOnSelection('redrive', system, options)
 
@@ -242,7 +248,7 @@ type Internals = {
 export async function actOnSelection(
   action: ActionRun['action'],
   outbox: OutboxSystem,
-  options: RedriveOptions & RenameOptions & DiscardOptions,
+  options: RedriveOptions & SendOptions & DiscardOptions,
   { tree, onUncertain, onDiscarded, maxGroups, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
@@ -252,7 +258,7 @@ export async function actOnSelection(
   else if (typed.type !== undefined)
     throw invalidSetting('redrive.select.type', 'is not supported, because it would reorder the events of a group')
   checkRange('perSecond', perSecond, PER_SECOND)
-  checkBooleans(options, ['dryRun', 'retrying', 'parked'])
+  checkBooleans(options, ['dryRun', 'outOfOrder', 'retrying', 'parked'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
 
   const unchecked = new Set<string>()
@@ -270,14 +276,12 @@ export async function actOnSelection(
   const taken = createCounts()
   const spared = createCounts()
   const missing = new Set(select.ids)
-  const followers = action === 'redrive' ? createParkedCounter() : undefined
   const calls =
     action === 'redrive' ? createCallCheck(system, unchecked, omitUndefined({ dryRun, onUncertain })) : undefined
 
   const report: ActionRun['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
-      followers?.add(item, outcome === 'done' || outcome === 'planned')
       if (outcome === 'spared') spared.add(item)
       if (outcome === 'left' || outcome === 'spared') continue
       if (outcome !== 'kept') taken.add(item)
@@ -325,7 +329,7 @@ export async function actOnSelection(
     onDiscarded?.(item)
   }
 
-  const { hidden, leftover, cleared, onlyQueued = [] } = rest
+  const { hidden, leftover, cleared, onlyQueued = [], followers = NO_FOLLOWERS } = rest
   const stillHeld = resumption.remaining().length
   if (stillHeld > 0) unchecked.add(`whether ${pluralize(stillHeld, 'held group goes', 'held groups go')} on`)
   if ([...missing].some(isMisencoded)) unchecked.add(`an id that ${MISENCODED}`)
@@ -343,8 +347,9 @@ export async function actOnSelection(
         ...(calls?.warnings() ?? []),
         ...warnings,
         ...pass.otherHandlers.read(maxGroups),
+        ...blockerWarnings(followers, maxGroups),
       ]),
-      notes: undefinedIfEmpty(followers?.notes() ?? []),
+      notes: undefinedIfEmpty(followerNotes(followers)),
       onlyQueued: undefinedIfEmpty(onlyQueued),
     }),
     ...omitUndefined({
@@ -365,13 +370,14 @@ const SHARED: LetterResult = {
 const CHANGED: LetterResult = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
 
 async function actOnRows(
-  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits, calls }: ActionRun,
+  { system, action, select, dryRun, outOfOrder, signal, pace, report, unchecked, checkWaits, calls }: ActionRun,
   entry: HistoryEntry,
 ): Promise<void> {
   const retention = createRowRetention(system, unchecked)
   const change = async (row: RowSummary): Promise<RowChange> =>
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
+  const overtakenGroups = new Set<string>()
   // A pasted failure can end with the row's destinations.
   const notAcceptedBy = select.failure === undefined ? undefined : createRejectionLookup(system)
 
@@ -382,9 +388,14 @@ async function actOnRows(
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
 
-    const warning =
-      action === 'redrive' &&
-      omitUndefined({ overtaken: (await checkOrder(item)).overtaken, queuedBehind: await checkWaits(item) })
+    const overtaken = action === 'redrive' ? (await checkOrder(item)).overtaken : undefined
+    const kept = outOfOrder ? undefined : keepIfOvertaken(overtaken, overtakenGroups.has(row.pk))
+    if (kept !== undefined) {
+      overtakenGroups.add(row.pk)
+      return report([item], { ...kept, ...omitUndefined({ overtaken }) })
+    }
+
+    const warning = action === 'redrive' && omitUndefined({ overtaken, queuedBehind: await checkWaits(item) })
     const doubt = omitUndefined({ note: await calls?.ofRow(item) })
 
     await pace()

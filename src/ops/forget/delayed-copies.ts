@@ -56,11 +56,12 @@ export async function findSuspectQueues(
  * have been redriven or replayed. `forget` erases a row's errors and history, so other attributes have to show that:
  *
  * - A round below `NAMED_ROUND` counts redrives, so 0 rules a dead letter out.
- * - Any other round, such as a replay's, hides that count. But `due` stays 0 in a row that has never failed.
+ * - Any other round, such as a replay's, hides that count. But `due` stays 0 in a row that has never failed. A redrive
+ *   resets `due` if the dead letter holds its group, so a third run counts too.
  */
 function mayHaveDied({ row }: LedgerEntry, delayedSince: number): boolean {
   if (row === undefined || stateOf(row) !== 'handled') return true
-  return row.changed >= delayedSince && (row.round < NAMED_ROUND ? row.round > 0 : lastDue(row) > 0)
+  return row.changed >= delayedSince && (row.round < NAMED_ROUND ? row.round > 0 : lastDue(row) > 0 || row.runs > 2)
 }
 
 /** No handler has to finish an erased event, so a second `forget` would take it for finished. */

@@ -19,12 +19,14 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
 import { ifAllowed, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { handlersOf } from '../wiring/handler-names.ts'
 import { type OutstandingHandlers, progressAmong } from '../wiring/handler-progress.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { notAcceptedBy } from '../wiring/rejections.ts'
 import { addUncertaintyTo } from '../wiring/uncertainty.ts'
 import { lacksRoute, matchingRoutes, noRouteText } from '../wiring/unrouted.ts'
 import { type EventNote, eventNotes, type FindFunction, noteText } from './event-notes.ts'
+import { readHoldNotes } from './hold-notes.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { describeLoss } from './loss-notes.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
@@ -99,8 +101,9 @@ export type EventView = WithSkippedChecks &
     /** The progress of all follow-up events. Present only if you set `totals` and there are any. */
     readonly totals?: EffectTotals
     /**
-     * Remarks for people: which handlers of this type the event was not sent to, which handlers with `emits` wrote no
-     * follow-up event, when a process crashed, and what to do about a lost event. Absent if there are none.
+     * Remarks for people: what holds its group, which handlers of this type the event was not sent to, which handlers
+     * with `emits` wrote no follow-up event, when a process crashed, and what to do about a lost event. Absent if there
+     * are none.
      */
     readonly notes?: readonly string[]
     readonly forgotten?: true
@@ -174,9 +177,10 @@ export async function readInternalEventView(
 
   const recipients = await readRecipients(checked)
   const findProgress = progressAmong(checked, recipients, addUncertaintyTo(unchecked))
-  const [chain, blockers, pauses, totals] = await Promise.all([
+  const [chain, blockers, holdNotes, pauses, totals] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),
+    readHoldNotes(checked, event, recipients.all.flatMap(handlersOf), unchecked),
     readPauses(checked, unchecked),
     options.totals
       ? ifAllowed(readTotals(checked, event, { ...options, recipients, findProgress }), NO_TOTALS, unchecked)
@@ -190,7 +194,7 @@ export async function readInternalEventView(
   }
   const progress = findProgress(event)
   const listed = progress.handlers.map(({ name }) => name)
-  const notes = eventNotes(event, { system: checked, recipients, listed, findFunction })
+  const notes = [...holdNotes, ...eventNotes(event, { system: checked, recipients, listed, findFunction })]
 
   return {
     id,

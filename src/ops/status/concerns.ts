@@ -3,7 +3,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { isFifo } from '../../base/queue-urls.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
-import { formatDuration, formatTime, groupText, pluralize, shellQuote } from '../format.ts'
+import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
@@ -15,7 +15,7 @@ import {
   queueName,
   readQueueTimes,
 } from '../store/sqs-queues.ts'
-import type { HeldGroup } from '../stored-messages/stored-letters.ts'
+import { holdText, releaseOf } from '../stored-messages/held-groups.ts'
 import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
@@ -93,7 +93,7 @@ const NEAR_DEADLINE_MS = 7 * 86_400_000
 /**
  * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
  * `leftover` is the number of DLQ messages whose dead letters are already resolved. `unrouted` contains one example
- * pending event for each source and type that matches no route.
+ * pending event for each source and type that matches no route. `deployed` has the handlers that are known to exist.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -101,6 +101,7 @@ export function judgeStatus(
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
   unrouted: readonly RowSummary[] = [],
+  deployed: readonly string[] = [],
 ): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
@@ -111,6 +112,7 @@ export function judgeStatus(
     concerns: [
       ...aboutOutbox(facts, system, unrouted),
       ...aboutHandlers(facts, leftover),
+      ...aboutHolds(facts, deployed),
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
       ...inFlightConcerns(facts),
@@ -215,7 +217,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
 }
 
 function* aboutHandlers(
-  { at, handlers, holds, pauses, consumers }: StatusFacts,
+  { at, handlers, pauses, consumers }: StatusFacts,
   leftover: number,
 ): Generator<InternalConcern> {
   for (const pause of pauses) {
@@ -263,14 +265,15 @@ function* aboutHandlers(
       command: 'dead-letters',
       ...omitUndefined({ since }),
     }
+}
 
-  for (const hold of holds.slice(0, NAMED_HOLDS))
-    yield {
-      kind: 'held',
-      text: holdText(hold),
-      since: hold.since,
-      command: commandLine(hold.state === 'parked' ? 'redrive' : 'show', [hold.id]),
-    }
+function* aboutHolds({ holds }: StatusFacts, deployed: readonly string[]): Generator<InternalConcern> {
+  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: releaseOf(hold, deployed) }))
+  for (const [n, { hold, release }] of named.entries()) {
+    const comesNext = release.text === named[n + 1]?.release.text
+    const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`
+    yield { kind: 'held', text, since: hold.since, command: release.command }
+  }
   if (holds.length > NAMED_HOLDS)
     yield { kind: 'held', text: pluralize(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
 }
@@ -351,10 +354,4 @@ export function pauseText(
 
   if (deadline === undefined || deadline - (operator?.until ?? now) > NEAR_DEADLINE_MS) return `${name} ${what}`
   return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${formatTime(deadline)}, and is lost only if the consumer is stopped or too slow`
-}
-
-export function holdText(hold: HeldGroup): string {
-  const parked = pluralize(hold.parked, 'parked event')
-  const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellQuote(hold.id)}`
-  return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}`
 }

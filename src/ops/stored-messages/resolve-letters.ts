@@ -11,6 +11,7 @@ import {
 } from './prepare-redrive.ts'
 import { createOrderedSend } from './send-again.ts'
 import type { DeadLetter } from './stored-letters.ts'
+import { createStuckGroups, type StuckGroups } from './stuck-groups.ts'
 
 /*
  * Redrives a batch of dead letters in three steps:
@@ -51,8 +52,8 @@ export const REFUSED: Resolution = {
 type Redrive = RedriveSettings & {
   /** Holds back the rest of a group once SQS has rejected one of its messages. */
   readonly sendInOrder: ReturnType<typeof createOrderedSend>
-  /** The groups, for each handler, in which step 1 has kept an event. */
-  readonly stuckGroups: Set<string>
+  /** The groups in which step 1 has kept an event. */
+  readonly stuckGroups: StuckGroups
 }
 
 type Plan = { readonly letter: DeadLetter; readonly prepared: Prepared }
@@ -69,7 +70,15 @@ export function createRedrive(
   sentIds?: Set<string>,
 ): ResolveLetters {
   const sendInOrder = createOrderedSend(sentIds)
-  const redrive: Redrive = { system, act, as, warnings, sendInOrder, stuckGroups: new Set(), moves: new Map() }
+  const redrive: Redrive = {
+    system,
+    act,
+    as,
+    warnings,
+    sendInOrder,
+    stuckGroups: createStuckGroups(),
+    moves: new Map(),
+  }
   return (targets) => redriveBatch(redrive, targets)
 }
 
@@ -115,9 +124,8 @@ async function sendAll(
 
   const toSend: { readonly letter: DeadLetter; readonly message: Message }[] = []
   for (const { letter, prepared } of plans) {
-    const group = `${letter.name} ${letter.groupHash}`
-    if ('outcome' in prepared && prepared.outcome === 'kept') stuckGroups.add(group)
-    if ('message' in prepared && !stuckGroups.has(group)) toSend.push({ letter, message: prepared.message })
+    if ('outcome' in prepared && prepared.outcome === 'kept') stuckGroups.add(letter)
+    if ('message' in prepared && !stuckGroups.has(letter)) toSend.push({ letter, message: prepared.message })
   }
 
   const accepted: Message[] = []

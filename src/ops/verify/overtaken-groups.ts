@@ -8,6 +8,7 @@ import { groupKey, rowNames } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { openEntries } from '../store/open-lists.ts'
+import { continues, covers } from '../wiring/holding.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { nextHandlers } from '../wiring/version-history.ts'
@@ -159,8 +160,11 @@ async function* allOpen(ledger: Recipient['ledger']): AsyncGenerator<OpenEntry> 
 
 function blockingState(
   { name, state, row, event, redrivenAt }: OpenEntry,
-  { first, late }: WatchedGroup,
+  { first, late, recipient }: WatchedGroup,
 ): 'waiting' | 'retrying' | 'dead' | false {
   if (state === 'waiting' || state === 'retrying') return (event?.sequence ?? first) > first && state
-  return state === 'dead' && redrivenAt === undefined && placeInHold(row) !== undefined && late.has(name) && state
+  if (state !== 'dead' || redrivenAt !== undefined || continues([recipient], name)) return false
+
+  const member = { name, ...placeInHold(row) }
+  return [...late].some((handler) => covers(member, handler) && !continues([recipient], handler)) && state
 }

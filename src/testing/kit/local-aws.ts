@@ -26,6 +26,7 @@ import { type SqsServer, startSqsServer } from '../sqs/sqs-server.ts'
 import { type Source, type WaitOptions, waitUntilIdle } from '../wait.ts'
 import { repeatHandlersOf } from './always-retry.ts'
 import { describeFailingHandlers, describePauses } from './failing-handlers.ts'
+import { createHeldGroupWatch, describeHeldGroups } from './held-groups.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { describeOtherRegions } from './other-regions.ts'
 import { shareEnvironment, THROUGH_TURBOREPO } from './process-env.ts'
@@ -99,7 +100,8 @@ export type LocalAws = AsyncDisposable &
     /**
      * Resolves when all events have been processed: the streams are fully read, the connected queues are empty, and no
      * function is running. If you called `startRelay`, it also waits until no outbox row is pending. It does not wait
-     * for the next run of a scheduled function, such as the sweeper.
+     * for the next run of a scheduled function, such as the sweeper. Nor does it wait for events that are parked behind
+     * a dead letter, but it prints a warning that names them.
      *
      * On timeout, throws `TIMED_OUT` with a message that lists the remaining work, pauses and handlers' errors.
      */
@@ -261,12 +263,16 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     // A failed scan must not hide the other reasons.
     ...(await describeOtherRegions(connection, relay).catch(() => [])),
     ...(await describePauses(ledger, retryAdvice).catch(() => [])),
+    ...(await describeHeldGroups(connection).catch(() => [])),
     ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
   ]
 
   const watched = { sources: () => sources, activity: () => activity }
-  const idle = (wait?: WaitOptions): Promise<void> =>
-    waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
+  const watchHeldGroups = createHeldGroupWatch(connection, sqsServer.queues)
+  const idle = async (wait?: WaitOptions): Promise<void> => {
+    await waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
+    await watchHeldGroups()
+  }
   const time = createLocalTime({
     ...watched,
     connection,

@@ -6,6 +6,7 @@ import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
+import { CONTINUE, openGroupedShop } from '../../support/setups/grouped-shop.ts'
 import { fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
@@ -23,7 +24,7 @@ describe('the out-of-order warning of `redrive`', () => {
   }
 
   it.each([
-    ['is shown if a later event of the group is unsent and could run first', {}, 'yes'],
+    ['is shown if a later event of the group is unsent and could run first', { handler: CONTINUE }, 'yes'],
     ["is omitted if the dead letter blocks its group's later events", HOLD, undefined],
   ])('%s', async (_, options, warning) => {
     const shop = openWiredShop(options)
@@ -35,7 +36,7 @@ describe('the out-of-order warning of `redrive`', () => {
   })
 
   it('is shown if the renamed handler has already handled a later event of the group', async () => {
-    const shop = openWiredShop(HOLD)
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order([1], 'g')
     shop.fix()
     shop.deploy({ names: ['charge'] })
@@ -44,7 +45,7 @@ describe('the out-of-order warning of `redrive`', () => {
   })
 
   it('is omitted if the later event was rejected by its queue, and then discarded', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order([1], 'g')
     shop.relay.always(asks('SendMessage'), refused('InvalidMessageContents'))
     const [id] = await shop.order([2], 'g')
@@ -53,7 +54,7 @@ describe('the out-of-order warning of `redrive`', () => {
   })
 
   it('says "unknown" if the group has too many later events to look up', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order([1], 'g')
     for (const _ of upTo(199)) await shop.write({ type: 'other', group: 'g' })
     expect(await warnings(shop)).toEqual([undefined])
@@ -102,11 +103,17 @@ it('replayed events stay in order while a dead letter blocks their group', async
 })
 
 it("discarding one handler's dead letter does not drop the event for another handler", async () => {
-  const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
-  shop.failOnly('pay 1', 'mail 2')
-  const [, id] = await shop.order([1, 2], 'g')
+  const shop = openGroupedShop(
+    [
+      ['placed', 'pay'],
+      ['placed', 'mail', CONTINUE],
+    ],
+    ['pay 1', 'mail 2'],
+  )
+  await shop.play('placed', 'placed')
+  const id = shop.id(2)
   expect(await discard(shop.system, { ...ANN, select: { ids: [id] } })).toMatchObject({ done: 1 })
-  shop.fix()
+  shop.failing.clear()
   await redrive(shop.system, ALL)
   await shop.run()
   expect(shop.done).toEqual(['mail 1', 'pay 1', 'pay 2'])

@@ -26,6 +26,7 @@ import {
   unanswered,
 } from '../../support/faults/wire.ts'
 import { openCampaign, openDeadCampaign } from '../../support/setups/campaign.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { ANN, entriesRefused, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const pagesOf = (handler: string, ...pages: number[]) => pages.map((page) => `${handler} ${page}`)
@@ -52,7 +53,7 @@ describe('a fan-out handler', () => {
   })
 
   test.each(['dead', 'discarded'])('resumes from its checkpoint when its %s event is replayed', async (state) => {
-    const { shop, written, id } = await openDeadCampaign()
+    const { shop, written, id } = await openDeadCampaign({ handler: CONTINUE })
     if (state === 'discarded') await discard(shop.system, { ...WHY, select: { ids: [id] } })
     shop.skip(MINUTE)
     const options = { ...REPLAY, withDiscarded: true }
@@ -136,7 +137,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   })
 
   test('does not rewind the checkpoint when the redrive is repeated', async () => {
-    const campaign = await openRenamed()
+    const campaign = await openRenamed({ handler: CONTINUE })
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), unanswered)
     await redrive(shop.system, AS).catch(() => {})
@@ -149,7 +150,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   })
 
   test('uses the latest checkpoint if the old handler continued after a failed redrive', async () => {
-    const campaign = await openDeadCampaign()
+    const campaign = await openDeadCampaign({ handler: CONTINUE })
     const { shop, written } = campaign
     shop.operator.once(asks('SendMessage'), entriesRefused)
     expect(await redrive(shop.system, AS)).toMatchObject({ kept: 1 })

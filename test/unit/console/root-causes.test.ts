@@ -73,6 +73,7 @@ it("the console reports a handler's dead letters and the groups they block as on
     source: 'shop',
     group,
     id: group,
+    handlers: ['shop/pay'],
     handler: 'shop/pay',
     since: at,
     parked: 2,
@@ -94,7 +95,9 @@ it.each([
 it("the console reports a handler's dead letters and retries as two problems if their errors differ", () => {
   const ofDead = { since: at - 2 * HOUR, failure: 'Error: refused', example: 'bad' }
   const pay = handler('shop/pay', { retrying: 3, overdue: 3, dead: 1, parked: 2, ofDead })
-  const holds = [{ source: 'shop', group: 'a', id: 'bad', handler: 'shop/pay', since: at, parked: 2 }]
+  const holds = [
+    { source: 'shop', group: 'a', id: 'bad', handler: 'shop/pay', since: at, parked: 2, handlers: ['shop/pay'] },
+  ]
   const letters = { failure: { text: 'Error: refused', example: 'bad' }, since: ofDead.since }
   expect(causesOf({ handlers: [pay], holds })).toMatchObject([
     { text: 'shop/pay: 1 dead, 2 parked, 1 held group', ...letters, next: { screen: '/dead-letters' } },

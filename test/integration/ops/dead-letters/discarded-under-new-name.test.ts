@@ -4,6 +4,7 @@ import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, redrive, replay } from '../../../../src/ops/index.ts'
 import { DAY, HOUR } from '../../../support/durations.ts'
 import { asks, atEachRequest, type Match, precededBy, readsIndex, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
@@ -37,9 +38,9 @@ async function openDiscarded(): Promise<WiredShop> {
 }
 
 describe.each<[string, Options]>([
-  ['a dead letter in the ledger', {}],
-  ['a dead letter that is only in the DLQ', { withoutLetters: true }],
-  ['a dead letter that holds its group', { handler: { onDeadLetter: 'hold' } }],
+  ['a dead letter in the ledger', { handler: CONTINUE }],
+  ['a dead letter that is only in the DLQ', { withoutLetters: true, handler: CONTINUE }],
+  ['a dead letter that holds its group', {}],
 ])('`redrive --as` of %s', (_, options) => {
   async function arrange(discards = true): Promise<{ shop: WiredShop; id: string }> {
     const shop = open(options)
@@ -72,14 +73,19 @@ describe.each<[string, Options]>([
     expect({ missing, warning: warnings?.[0] }).toEqual({ missing: undefined, warning: expect.stringContaining(id) })
   })
 
-  it('runs each event once and in order if you follow the advice of the dry run', async () => {
+  it('runs each event once if you follow the advice of the dry run, and in order unless the group was held', async () => {
     const { shop, id } = await arrange()
+    const { warnings = [] } = await redrive(shop.system, { ...BACK, dryRun: true })
+    const isHeld = options.handler === undefined
+    expect(warnings.join().includes('A held group cannot be replayed')).toBe(isHeld)
+    if (isHeld) await redrive(shop.system, BACK).then(() => shop.run(HOUR))
     await replay(shop.system, { ...ANN, events: [{ id }], handlers: ['c/pay'], withDiscarded: true })
     await shop.run(HOUR)
-    expect(await redrive(shop.system, BACK)).toMatchObject({ done: 3, left: 0 })
+    const again = await redrive(shop.system, { ...BACK, outOfOrder: isHeld })
+    expect(again).toMatchObject({ done: isHeld ? 1 : 3, left: 0 })
 
     await shop.run(HOUR)
-    expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+    expect(shop.done).toEqual(isHeld ? ['pay 2', 'pay 3', 'pay 1'] : ['pay 1', 'pay 2', 'pay 3'])
     expect(await shop.listed()).toEqual([])
   })
 
@@ -104,7 +110,7 @@ it('`redrive --as` leaves a parked event that the new name has discarded', async
   expect(await redrive(shop.system, BACK)).toMatchObject({ done: 2, warnings: [expect.stringContaining(parked)] })
   await shop.run(HOUR)
   expect(shop.done).toEqual(['pay 1', 'pay 3'])
-  expect(await shop.listed()).toEqual(['2 parked'])
+  expect(await shop.listed()).toEqual(['2 dead'])
 })
 
 it('`redrive --as` runs an event whose discard has expired', async () => {
@@ -124,7 +130,7 @@ it('`redrive --as` runs a message without an id of its own, to which the discard
   await shop.run()
   await renameAndRollBack(shop)
 
-  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 1 })
+  expect(await redrive(shop.system, { ...BACK, outOfOrder: true })).toMatchObject({ done: 1 })
   await shop.run(HOUR)
   expect(shop.done).toHaveLength(1)
 })
@@ -155,7 +161,7 @@ it('`redrive --as` reaches the rest of a group behind more discarded events than
 })
 
 it('`redrive --as` resolves a dead letter if the new name has handled the event, and discarded only its replay', async () => {
-  const shop = open({ names: ['pay', 'charge'], handler: { maxAttempts: 1 } })
+  const shop = open({ names: ['pay', 'charge'], handler: { maxAttempts: 1, ...CONTINUE } })
   shop.failOnly('charge 1')
   const [id] = await shop.order([1], 'g')
   shop.failOnly('pay 1')

@@ -3,6 +3,7 @@ import { createLedger, on, permanentError, retryLater } from '../../../../src/co
 import { discard, forget, pause, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 
 const HOLD = { onDeadLetter: 'hold' } as const
@@ -14,7 +15,7 @@ type Spec = readonly [types: string | string[], name: string, options?: Paramete
 const CHARGE: Spec = ['booked', 'charge']
 const REFUND: Spec = ['cancelled', 'refund']
 
-/** An event's key is its number. A run, written as `handler key`, throws what `errors` has for it. */
+/** Handlers say 'continue', unless their spec differs. An event's key is its number. A run, written as `handler key`, throws what `errors` has for it. */
 function openHotel(specs: readonly Spec[] = [CHARGE, REFUND], consumers = ['c']) {
   const done: string[] = []
   const errors = new Map<string, unknown>([['charge 1', permanentError('no')]])
@@ -27,7 +28,7 @@ function openHotel(specs: readonly Spec[] = [CHARGE, REFUND], consumers = ['c'])
           if (errors.has(`${name} ${key}`)) throw errors.get(`${name} ${key}`)
           done.push(`${name} ${key}`)
         },
-        options,
+        { ...CONTINUE, ...options },
       ),
     )
   const shop = openWiredShop({ handlers: handlersOf(specs), consumers })
@@ -49,7 +50,7 @@ function openHotel(specs: readonly Spec[] = [CHARGE, REFUND], consumers = ['c'])
     plan: async (options: Partial<Parameters<typeof redrive>[1]> = {}, system = shop.system) => {
       const overtaken: unknown[] = []
       const onOutcome = (one: RedriveOutcome) => one.overtaken && overtaken.push(one.overtaken)
-      const request = { ...ANN, select: { handler: 'c/charge' }, dryRun: true, onOutcome, ...options }
+      const request = { ...ANN, select: { handler: 'c/charge' }, dryRun: true, outOfOrder: true, onOutcome, ...options }
       const { warnings = [], planned, done } = await redrive(system, request)
       expect(planned + done).toBeGreaterThan(0)
       return { warnings, overtaken }
@@ -188,14 +189,8 @@ describe('a redrive of several handlers', () => {
   it.each([
     ['no name holds', {}, ['booked', 'cancelled'], [], ['charge 1', 'refund 2']],
     ['refunds are parked', HOLD, ['booked', 'cancelled', 'cancelled'], [], ['charge 1', 'refund 2', 'refund 3']],
-    [
-      'a charge is parked',
-      HOLD,
-      ['booked', 'cancelled', 'booked'],
-      [warning('refund', 'charge')],
-      ['charge 1', 'charge 3', 'refund 2'],
-    ],
-  ])('warns only if it changes the order: %s', async (_, options, types, warnings, done) => {
+    ['a charge is parked', HOLD, ['booked', 'cancelled', 'booked'], [], ['charge 1', 'refund 2', 'charge 3']],
+  ])('keeps the order, and does not warn: %s', async (_, options, types, warnings, done) => {
     const hotel = openHotel([
       ['booked', 'charge', options],
       ['cancelled', 'refund', options],

@@ -7,6 +7,7 @@ import { otherDestination, queueOf, sweep } from '../../../support/setups/aging-
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
+const LATE = { ...ALL, outOfOrder: true }
 
 /** The event `1` holds its group in the ledger, and is a dead row in the outbox table. */
 async function openShop(): Promise<WiredShop> {
@@ -32,7 +33,7 @@ function lock({ operator, clock }: WiredShop, action: string, ms: number): () =>
 
 describe.each(['TransactWriteItems', 'UpdateItem'])("an operator's %s", (action) => {
   it.each<[string, (shop: WiredShop) => Promise<unknown>, string[]]>([
-    ['redrive', ({ system }) => redrive(system, ALL), ['pay 1', 'pay 2']],
+    ['redrive', ({ system }) => redrive(system, LATE), ['pay 1', 'pay 2']],
     ['discard', ({ system }) => discard(system, ALL), ['pay 2']],
     ['forget', ({ system }) => forget(system, { source: 'shop', key: '1' }, { ...ANN, undelivered: true }), ['pay 2']],
   ])('waits for a slow transaction in `%s`', async (_, act, done) => {
@@ -47,9 +48,9 @@ describe.each(['TransactWriteItems', 'UpdateItem'])("an operator's %s", (action)
   it('fails if the conflict lasts, and can be repeated', async () => {
     const shop = await openShop()
     const unlock = lock(shop, action, HOUR)
-    await expect(redrive(shop.system, ALL)).rejects.toMatchObject({ name: expect.stringMatching(/^Transaction/) })
+    await expect(redrive(shop.system, LATE)).rejects.toMatchObject({ name: expect.stringMatching(/^Transaction/) })
     unlock()
-    await redrive(shop.system, ALL)
+    await redrive(shop.system, LATE)
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 1', 'pay 2'])
   })
@@ -57,6 +58,6 @@ describe.each(['TransactWriteItems', 'UpdateItem'])("an operator's %s", (action)
   it('is not retried after another error', async () => {
     const shop = await openShop()
     shop.operator.once(asks(action), refused())
-    await expect(redrive(shop.system, ALL)).rejects.toMatchObject({ name: 'InternalServerError' })
+    await expect(redrive(shop.system, LATE)).rejects.toMatchObject({ name: 'InternalServerError' })
   })
 })

@@ -7,6 +7,7 @@ import { discard, type OutboxSystem, redrive, replay } from '../../../../src/ops
 import type { DeadItem } from '../../../../src/ops/stored-messages/dead-item.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
@@ -78,7 +79,7 @@ it("keeps the age of one handler out of another's warning about a server error",
 })
 
 it('counts only the old events, and reports the age of the oldest', async () => {
-  const shop = await openFailed(bug)
+  const shop = await openFailed(bug, { handler: CONTINUE })
   for (const key of ['b', 'c']) {
     shop.skip(13 * HOUR)
     await shop.order([key], 'g')

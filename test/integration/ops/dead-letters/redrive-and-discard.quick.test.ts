@@ -1,12 +1,13 @@
 import { DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { on, retryLater } from '../../../../src/consumer/index.ts'
+import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { hashedId } from '../../../../src/event/hashed-id.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
 import { readRows } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { discard, forget, listDeadLetters, type RedriveOutcome, redrive, replay } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, refused, unanswered } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, entriesRefused, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
@@ -158,7 +159,7 @@ describe('`redrive`', () => {
   })
 
   it('does not leave a dead letter marked as redriven if SQS rejects the message', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
     shop.operator.once(asks('SendMessage'), entriesRefused)
@@ -212,8 +213,12 @@ describe('`redrive`', () => {
 
 describe('`discard` of an event with two handlers', () => {
   const open = async () => {
-    const shop = openWiredShop({ ...HOLD, names: ['pay', 'mail'] })
-    shop.handle = (run) => ['pay 2', 'mail 1'].includes(`${run.handler} ${run.event.key}`) && fail(run)
+    const shop = openWiredShop({
+      handlers: [
+        on('order.placed', 'pay', ({ key }) => key === '2' && Promise.reject(permanentError('no')), CONTINUE),
+        on('order.placed', 'mail', ({ key }) => key === '1' && Promise.reject(permanentError('no'))),
+      ],
+    })
     const [, id] = await shop.order([1, 2], 'g')
     return { shop, id }
   }
@@ -398,8 +403,8 @@ describe('redrive to a renamed handler', () => {
     expect(await redrive(shop.system, move({ ids: [id] }))).toMatchObject({ done: 3, counts })
     purge(shop)
     const { items } = await listDeadLetters(shop.system, { select: { group: 'g' } })
-    expect(items).toMatchObject(['1', '2', '3'].map((key) => ({ key, handler: 'c/charge', redriven: true })))
-    expect(await discard(shop.system, { ...WHY, select: { group: 'g' } })).toMatchObject({ done: 0 })
+    expect(items).toMatchObject(['1', '2', '3'].map((key) => ({ key, handler: 'c/charge', state: 'parked' })))
+    expect(await discard(shop.system, { ...WHY, select: { group: 'g' }, dryRun: true })).toMatchObject({ planned: 0 })
     await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' } })
     await shop.run()
     expect(shop.done).toEqual(IN_ORDER)
@@ -448,7 +453,8 @@ describe('redrive to a renamed handler', () => {
             await act(world).catch(() => {})
             await world.shop.run(3 * MINUTE)
             await act(world)
-            await world.shop.run(MINUTE)
+            // The message may be waiting for the old handler, which delays its group.
+            await world.shop.run(15 * MINUTE)
             expect(world.shop.done, where).toEqual(IN_ORDER)
             expect(await world.shop.listed(), where).toEqual(['4 dead'])
           },
@@ -459,7 +465,7 @@ describe('redrive to a renamed handler', () => {
 
 describe('`redrive` into a group stalled by `retryLater`', () => {
   const open = async () => {
-    const shop = openWiredShop({ names: ['place', 'ship'] })
+    const shop = openWiredShop({ handler: CONTINUE, names: ['place', 'ship'] })
     let isFixed = false
     shop.handle = (run) => {
       const step = `${run.handler} ${run.event.key}`
@@ -481,7 +487,7 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
       const warned: object[] = []
       const onOutcome = ({ id, queuedBehind }: RedriveOutcome) =>
         void (queuedBehind && warned.push({ id, queuedBehind }))
-      await redrive(shop.system, { ...ANN, select, dryRun, onOutcome })
+      await redrive(shop.system, { ...ANN, select, dryRun, outOfOrder: true, onOutcome })
       expect(warned).toEqual([{ id: placed, queuedBehind: { id: shipped, handler: 'c/ship' } }])
     }
   })
@@ -496,6 +502,7 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
       handlers: [
         on('order.placed', 'place', ({ key }) => (key === '1' ? Promise.reject(new Error('no')) : undefined), {
           maxAttempts: 1,
+          ...CONTINUE,
         }),
         on('order.placed', limited, () => {}, { rateLimit }),
         on('order.placed', 'ship', ({ key }) => (waits && key === '2' ? Promise.reject(retryLater()) : undefined)),
@@ -505,7 +512,12 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
     expect(stateOf(await rowOf(shop, shipped, `c/${limited}`))).toBe('waiting')
 
     const outcomes: RedriveOutcome[] = []
-    await redrive(shop.system, { ...named(placed), dryRun: true, onOutcome: (one) => outcomes.push(one) })
+    await redrive(shop.system, {
+      ...named(placed),
+      dryRun: true,
+      outOfOrder: true,
+      onOutcome: (one) => outcomes.push(one),
+    })
     expect(outcomes.map(({ queuedBehind }) => queuedBehind)).toEqual([
       waits ? { id: shipped, handler: 'c/ship' } : undefined,
     ])
@@ -513,7 +525,7 @@ describe('`redrive` into a group stalled by `retryLater`', () => {
 
   it('delivers the redriven event first once the postponed event is discarded and replayed', async () => {
     const { shop, placed, shipped } = await open()
-    await redrive(shop.system, named(placed))
+    await redrive(shop.system, { ...named(placed), outOfOrder: true })
     await shop.run(HOUR)
     expect(shop.done).not.toContain('place 1')
     await discard(shop.system, { ...WHY, select: { ids: [shipped], handler: 'c/ship' }, retrying: true })

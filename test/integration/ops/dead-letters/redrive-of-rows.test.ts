@@ -27,7 +27,7 @@ const ids = ({ delivered }: FakeQueue) => delivered.map(({ deduplicationId }) =>
 
 const redriveRow = async (id = '', client = world.table.client) => {
   const system = { dynamo: client, sqs: new SQSClient(), outboxTable: world.table.tableName, consumers: [] }
-  return (await redrive(system, { select: { ids: [id] }, by: 'me' })).done
+  return (await redrive(system, { select: { ids: [id] }, by: 'me', outOfOrder: true })).done
 }
 
 async function writeDeadOrder(): Promise<string> {

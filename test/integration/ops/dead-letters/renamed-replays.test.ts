@@ -3,6 +3,7 @@ import { permanentError } from '../../../../src/base/errors.ts'
 import { discard, forget, redrive, replay } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const RENAME = { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' }
@@ -82,7 +83,7 @@ describe.each([
   })
 
   it('does not publish it again if the event is a dead letter of the new name too', async () => {
-    const shop = open()
+    const shop = openWiredShop({ ...OPTIONS, withoutLetters, handler: CONTINUE })
     await failInReplay(shop)
     shop.deploy({ names: ['charge'] })
     shop.handle = fail

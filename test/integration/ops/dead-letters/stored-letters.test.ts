@@ -15,6 +15,7 @@ import { DAY, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { asks, type Request, refused, unanswered } from '../../../support/faults/wire.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
 import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
@@ -107,7 +108,7 @@ describe('redrive', () => {
     await shop.run()
     expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
     shop.fix()
-    expect(await redrive(shop.system, ALL)).toEqual({
+    expect(await redrive(shop.system, { ...ALL, outOfOrder: true })).toEqual({
       done: 1,
       kept: 0,
       planned: 0,
@@ -115,7 +116,7 @@ describe('redrive', () => {
       hidden: 0,
       counts: { 'c/pay': { dead: 1 } },
     })
-    await redrive(shop.system, ALL)
+    await redrive(shop.system, { ...ALL, outOfOrder: true })
     await shop.run()
     expect(shop.done).toEqual(['pay big'])
     expect(await listDeadLetters(shop.system)).toEqual(NONE)
@@ -131,7 +132,7 @@ describe('redrive', () => {
   })
 
   it('sends at the `perSecond` rate until aborted', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order(upTo(8), 'São Paulo')
     await shop.order([9], 'Lima')
     const end = new AbortController()
@@ -144,7 +145,7 @@ describe('redrive', () => {
   })
 
   it('warns about reordering if a later event of the group may have been handled', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     shop.failOnly('pay 1', 'pay 3')
     await shop.order([1, 2, 3], 'g')
     const warnings = async () => {
@@ -186,7 +187,7 @@ describe('discard', () => {
   })
 
   it('stops an event from running even after a DLQ redrive in the AWS console', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     const ids = await shop.order(upTo(11), 'g')
     expect(await discard(shop.system, only(ids[10] ?? ''))).toMatchObject({ done: 1, leftover: 1 })
     expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 10 }, hidden: 0, leftover: 1 })
@@ -212,7 +213,7 @@ describe('dead letters stored only in the DLQ', () => {
   })
 
   it('are redriven in group order together with dead letters from the ledger', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order([1], 'g')
     shop.deadLetters.purge()
     shop.skip(DAY)

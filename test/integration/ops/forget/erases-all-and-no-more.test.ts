@@ -5,6 +5,7 @@ import { discard, type ForgetReport, forget, readStatus, redrive, showEvent } fr
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { deadAs } from '../../../support/setups/tables-and-queues.ts'
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
@@ -51,7 +52,7 @@ describe.each([
 
   it('erases a group that has dead letters in two handlers', () =>
     interrupt(async () => {
-      const shop = openWiredShop({ names: ['mail', 'pay'] })
+      const shop = openWiredShop({ handler: CONTINUE, names: ['mail', 'pay'] })
       await shop.order([1, 2], 'g')
       return shop
     }, G))
@@ -274,7 +275,7 @@ describe('a `forget` call', () => {
 
 describe('the scope of `forget`:', () => {
   it('the dead letters of other groups and sources are kept', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.write({ source: 'crm', key: 'crm', group: 'g' })
     await shop.order(['other'], 'g2')
     await shop.order([1, 2], 'g')
@@ -285,7 +286,7 @@ describe('the scope of `forget`:', () => {
   })
 
   it('a dry run changes no table and no queue', async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: CONTINUE })
     await shop.order(['k', 2], 'g')
     const before = stored(shop)
     for (const ref of [K, G])

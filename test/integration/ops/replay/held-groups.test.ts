@@ -26,7 +26,7 @@ it('a refused replay counts all held groups, and names five', async () => {
 
   const refusal = await refusalOf(shop, ALL)
   expect(refusal).toMatch(/^INVALID_USE: 7 groups are held, .*\. `dead-letters` lists the others\./)
-  expect(new Set(refusal.match(/c\/pay holds group g\d of shop/g)).size).toBe(5)
+  expect(new Set(refusal.match(/c\/mail holds group g\d of shop/g)).size).toBe(5)
   expect(shop.queue.receive(1)).toEqual([])
 })
 
@@ -36,7 +36,7 @@ it('a refused replay counts only its own groups, and each once for all its handl
 
   for (const selection of [{ events }, { source: 'shop', group: ['g1', 'g2'] }]) {
     const refusal = await refusalOf(shop, { ...selection, handlers: ['c/pay', 'c/mail'] })
-    expect(refusal).toMatch(/2 groups are held.* c\/pay holds group g1 of shop \(also held by c\/mail\)/)
+    expect(refusal).toMatch(/2 groups are held.* c\/mail holds group g1 of shop \(also held by c\/pay\)/)
     expect(refusal).not.toMatch(/g3|lists the others/)
   }
 })
@@ -49,8 +49,8 @@ it('a refused replay advises a redrive only if that can succeed, and offers no d
   expect(refusal).not.toMatch(/discard/i)
 
   shop.fix()
-  await redrive(shop.system, { select: { handler: 'c/pay' }, ...ANN })
+  await redrive(shop.system, { select: { handler: 'c' }, ...ANN })
   await shop.run(MINUTE)
-  expect(shop.done).toEqual(['pay dead 1', 'pay parked 1'])
+  expect(shop.done.slice(2)).toEqual(['pay parked 1', 'mail parked 1'])
   expect(await refusalOf(shop, ALL)).toBe('')
 })

@@ -9,6 +9,7 @@ import { runCommand } from '../../../support/command-line.ts'
 import { DAY } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
@@ -25,10 +26,15 @@ async function openShop(...keys: readonly string[]) {
   const ran = { view: [] as string[], mail: [] as string[] }
   const failing = new Set<string>()
   const handlers = (['view', 'mail'] as const).map((name) =>
-    on('order.placed', name, ({ key = '' }) => {
-      if (name === 'view' && failing.has(key)) throw permanentError('refused')
-      ran[name].push(key)
-    }),
+    on(
+      'order.placed',
+      name,
+      ({ key = '' }) => {
+        if (name === 'view' && failing.has(key)) throw permanentError('refused')
+        ran[name].push(key)
+      },
+      CONTINUE,
+    ),
   )
   const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const { system } = world

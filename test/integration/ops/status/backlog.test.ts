@@ -157,7 +157,7 @@ describe('the `status` warning that a backlog will outlast SQS retention', () =>
     await shop.run(5 * HOUR)
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
     await shop.run(8.9 * HOUR)
-    expect(await shop.listed()).toEqual(['14 dead', '15 dead'])
+    expect(await shop.listed()).toEqual(['14 dead', group === undefined ? '15 dead' : '15 parked'])
   })
 
   test.each([

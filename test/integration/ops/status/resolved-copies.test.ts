@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { listDeadLetters, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
 import { MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
@@ -15,7 +16,7 @@ async function verdict({ system }: WiredShop) {
 }
 
 async function handledByReplay(events: number): Promise<WiredShop> {
-  const shop = openWiredShop()
+  const shop = openWiredShop({ handler: CONTINUE })
   await shop.order(
     Array.from({ length: events }, (_, n) => n),
     'g',

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
@@ -40,6 +41,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
 
   it('redrive reports a DLQ message that it cannot delete because ten others are ahead of it', async () => {
     const shop = open()
+    shop.deploy({ handler: CONTINUE })
     const ids = await shop.order(upTo(12), 'g')
     expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
       done: 1,
@@ -49,7 +51,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
 })
 
 it('redrive reports a DLQ message that it cannot delete, even if the stale SQS message count omits it', async () => {
-  const shop = openWiredShop()
+  const shop = openWiredShop({ handler: CONTINUE })
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
   const ids = await shop.order([11], 'g')
@@ -57,7 +59,7 @@ it('redrive reports a DLQ message that it cannot delete, even if the stale SQS m
 })
 
 it('listDeadLetters needs at most twice its usual number of requests to search a large DLQ for one missed message', async () => {
-  const shop = openWiredShop()
+  const shop = openWiredShop({ handler: CONTINUE })
   for (const n of upTo(300)) await shop.write({ key: String(n), group: `g${n}` })
   await shop.run()
   const list = async (meanwhile?: () => unknown) => {
@@ -102,7 +104,7 @@ it('listDeadLetters does not search the DLQ for events that were already redrive
 })
 
 it('the rerun of a failed redrive reports the DLQ message that it cannot delete', async () => {
-  const shop = openWiredShop()
+  const shop = openWiredShop({ handler: CONTINUE })
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')
   const options = { ...ANN, select: { failure: 'another cause' } }

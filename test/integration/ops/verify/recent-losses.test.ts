@@ -8,6 +8,7 @@ import { waitFor } from '../../../../src/testing/wait.ts'
 import { MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { through } from '../../../support/faults/through.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import {
   createRecorder,
   LATER,
@@ -175,7 +176,7 @@ describe('`verify` does not warn', () => {
   })
 
   it('about dead letters that are redriven after the count', async () => {
-    const { shop, check, aheadOf } = await open()
+    const { shop, check, aheadOf } = await open({ handler: CONTINUE })
     shop.handle = fail
     await shop.run()
     const redriving = aheadOf('Scan', () => redrive(shop.direct, { ...ANN, select: { handler: 'c/pay' } }))

@@ -210,7 +210,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
   it('`verify --repair` resends the event if it was redriven and then lost in a queue purge', async () => {
     const world = await openHeld('continue')
     expect(await world.check()).toMatchObject({ ok: true })
-    await redrive(world.system, ALL)
+    await redrive(world.system, { ...ALL, outOfOrder: true })
     world.queue.purge()
     expect(await world.check()).toMatchObject({ ok: true })
     world.skip(LATER)
@@ -253,7 +253,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
     world.queue.purge()
     expect(await world.check()).toMatchObject({ ok: true })
     world.skip(LATER)
-    const events = [lost(world.ids[1] ?? '', 'shop/mail', 'shop/pay')]
+    const events = [lost(world.ids[1] ?? '', 'shop/pay')]
     expect(await world.check({ repair: ANN })).toMatchObject({ unaccounted: 1, events })
     await world.run(MINUTE)
     expect(world.paid()).toEqual(['pay 2', 'pay 3'])
@@ -263,7 +263,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
   it('`verify` reports the redriven event as lost if the queue is purged between retries', async () => {
     const world = await openHeld('continue')
     world.retrying.add('pay 1')
-    await redrive(world.system, ALL)
+    await redrive(world.system, { ...ALL, outOfOrder: true })
     await world.run()
     world.queue.purge()
     world.retrying.clear()
@@ -294,7 +294,7 @@ it('`verify` remembers the accepted losses of a group whose handler name is spli
     takes: { 'shop/pay': types.slice(n, n + 1) },
   }))
   const split = { ...world.system, consumers }
-  await redrive(split, ALL)
+  await redrive(split, { ...ALL, outOfOrder: true })
   world.skip(LATER)
 
   const events = [{ consumer: 'shop' }, { consumer: 'parcels' }]

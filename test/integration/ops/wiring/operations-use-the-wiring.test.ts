@@ -11,6 +11,7 @@ import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { DAY, MINUTE } from '../../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import type { Service } from '../../../support/setups/system.ts'
 import { serveParameters, startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 
@@ -256,7 +257,7 @@ describe('`replay --missing`', () => {
 })
 
 it('`redrive` warns about ordering only if the group has later events for the same handler', async () => {
-  const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')))
+  const refuse = on(['order.placed', 'order.paid'], 'pay', () => Promise.reject(permanentError('refused')), CONTINUE)
   const { order, write, relayPending, system, dropManifests } = await open({
     handlers: [refuse, on('parcel.lost', 'track', () => {})],
   })

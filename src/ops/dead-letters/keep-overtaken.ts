@@ -1,0 +1,17 @@
+import type { OrderVerdict } from '../stored-messages/overtaken.ts'
+import type { Resolution } from '../stored-messages/resolve-letters.ts'
+
+const NOTES = {
+  yes: 'a later event of its group has overtaken it: --out-of-order sends it anyway',
+  unknown: 'a later event of its group may have overtaken it: --out-of-order sends it anyway',
+  behindKept: 'an earlier dead letter of its group was kept: --out-of-order sends both',
+}
+
+/**
+ * Decides whether a redrive keeps a dead letter, because it could overwrite a newer state. The later dead letters of
+ * its group stay with it (`isBehindKept`), so that they can still be sent in order. Returns undefined if it may be sent.
+ */
+export function keepIfOvertaken(overtaken: OrderVerdict, isBehindKept: boolean): Resolution | undefined {
+  if (overtaken !== undefined) return { outcome: 'kept', note: NOTES[overtaken] }
+  return isBehindKept ? { outcome: 'kept', note: NOTES.behindKept } : undefined
+}

@@ -1,0 +1,68 @@
+import { omitUndefined } from '../../base/members.ts'
+import { commandLine } from '../command-line.ts'
+import { groupText, pluralize, shellQuote } from '../format.ts'
+import type { DeadItem, PartialEventNames } from './dead-item.ts'
+
+/* Describes a held group, and what releases it. All commands, the console and the test kit use these words. */
+
+/** An ordered group that is held: one event became a dead letter, and the later events are parked behind it. */
+export type HeldGroup = Pick<PartialEventNames, 'source' | 'group'> &
+  /**
+   * These fields describe the group's first unfinished event, normally the dead letter. If its `state` is `parked`
+   * (waiting), the dead letter is already gone but the group was not resumed. Redrive the group to resume it.
+   */
+  Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
+    /** How many events are waiting behind the dead letter. An event that waits for several handlers counts once. */
+    readonly parked: number
+    /** The handlers for which events are waiting, sorted by name. */
+    readonly handlers: readonly string[]
+  }
+
+/** Summarizes a hold. `members` are all its events, and `head` is the first of them. */
+export function summarizeHold(head: DeadItem, members: readonly { readonly item: DeadItem }[]): HeldGroup {
+  const { id, handler, since, state, source, group } = head
+  const parked = members.map(({ item }) => item).filter((item) => item.state === 'parked')
+  return {
+    id,
+    handler,
+    since,
+    parked: new Set(parked.map((item) => item.id)).size,
+    handlers: [...new Set(parked.map((item) => item.handler))].sort(),
+    ...omitUndefined({ state, source, group }),
+  }
+}
+
+/** Such as `shop/mail holds group c-7 of shop: 10 parked events behind 3fa9…, for shop/mail and shop/ship`. */
+export function holdText(hold: HeldGroup): string {
+  const parked = pluralize(hold.parked, 'parked event')
+  const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellQuote(hold.id)}`
+  const who = hold.handlers.length === 0 ? '' : `, for ${new Intl.ListFormat('en').format(hold.handlers)}`
+  return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}${who}`
+}
+
+export const HOW_TO_RELEASE =
+  "To release a held group, redrive or discard its dead letter. If that handler only notifies, deploy `onDeadLetter: 'continue'` for it, and redrive"
+
+/** What releases a held group. `text` has no final period, and `command` is a dry run. */
+type Release = { readonly text: string; readonly command: string }
+
+/** `deployed` has the names of all handlers that are known to exist. */
+export function releaseOf(hold: HeldGroup, deployed: readonly string[]): Release {
+  const removed = [hold.handler, ...hold.handlers].find((name) => wasRemoved(name, deployed))
+  if (removed !== undefined)
+    return {
+      text: `${removed} is no longer deployed, so its events block the group. If you have renamed it, redrive them with --as. Otherwise, discard them`,
+      command: commandLine('discard', [], { handler: removed, retrying: true, parked: true, reason: 'removed' }),
+    }
+
+  const redrive = commandLine('redrive', [hold.id])
+  if (hold.state === 'dead') return { text: HOW_TO_RELEASE, command: redrive }
+  if (hold.state === 'parked') return { text: 'A redrive releases such a group', command: redrive }
+  return { text: 'The parked events follow once that event is handled', command: commandLine('show', [hold.id]) }
+}
+
+/** If no handler of its consumer is known, the consumer may only be unknown to this command. */
+function wasRemoved(handler: string, deployed: readonly string[]): boolean {
+  const consumer = handler.slice(0, handler.indexOf('/') + 1)
+  return !deployed.includes(handler) && deployed.some((name) => name.startsWith(consumer))
+}
