@@ -22,7 +22,7 @@ export const sendReceipt = on(
     if (error) throw new Error(`Resend answered ${error.statusCode ?? 'nothing'} (${error.name})`)
   },
   // Retries for about 15 hours. Resend remembers a key for 24.
-  { maxAttempts: 40, backoff: { capSeconds: 1800 }, timeoutSeconds: 10 },
+  { maxAttempts: 40, backoff: { capSeconds: 1800 }, timeoutSeconds: 10, onDeadLetter: 'continue' },
 )
 
 async function createResend(): Promise<Resend> {

@@ -24,7 +24,7 @@ export function shopOptions({
       on(OrderPlaced, 'reserve-stock', createReserveStock({ shopTable, now }), {
         emits: [StockReserved, StockRejected],
       }),
-      on(ConfirmationRequested, 'send-confirmation', createSendConfirmation({ mailer })),
+      on(ConfirmationRequested, 'send-confirmation', createSendConfirmation({ mailer }), { onDeadLetter: 'continue' }),
       on(OrderUnpaid, 'cancel-unpaid', createCancelUnpaid({ shopTable, now })),
     ],
   }

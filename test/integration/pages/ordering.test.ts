@@ -1,9 +1,10 @@
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
-import { on } from '../../../src/consumer/index.ts'
-import { MINUTE } from '../../support/durations.ts'
-import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
-import { openWiredShop } from '../../support/setups/wired-shop.ts'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { on, permanentError } from '../../../src/consumer/index.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { openGroupedShop } from '../../support/setups/grouped-shop.ts'
+import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/ordering.md'
@@ -36,48 +37,57 @@ it("the price sample keeps the product's other attributes", async () => {
   expect(await read('catalog')).toEqual([{ pk: 'tea', title: 'Sencha', price: 3 }])
 })
 
-it.each([
-  ['hold', 'wait until a dead letter is redriven', [1, 3]],
-  ['continue', 'run before a dead letter is redriven', [3, 2]],
-])('with `onDeadLetter: %s`, later price updates %s', async (onDeadLetter, _, expected) => {
+it('a later price waits until the dead letter is redriven', async () => {
   const { updatePrice } = await import(join(await writePage(PAGE), 'update-price.ts'))
-  const kit = createConsumerKit({
-    handlers: [onDeadLetter === 'hold' ? updatePrice : { ...updatePrice, onDeadLetter }],
-    consumer: {
-      around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
-    },
+  const shop = openWiredShop({
+    handlers: [updatePrice],
+    around: ({ data }, { redriven }, next) => (data === 2 && !redriven ? Promise.reject(new Error('no')) : next()),
   })
-  await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
-  for (const price of expected) {
-    await kit.drain()
-    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([
-      { Update: { Key: { pk: 'tea' }, ExpressionAttributeValues: { ':price': price } } },
-    ])
-    await kit.redriveAll()
-  }
+  const catalog = shop.fake.createTable({
+    TableName: 'catalog',
+    KeySchema: [{ AttributeName: 'pk', KeyType: 'HASH' }],
+    AttributeDefinitions: [{ AttributeName: 'pk', AttributeType: 'S' }],
+    BillingMode: 'PAY_PER_REQUEST',
+  })
+  for (const data of [1, 2, 3]) await shop.write({ type: 'price.changed', group: 'tea', key: `${data}`, data })
+  await shop.run(HOUR)
+  expect(catalog.items()).toMatchObject([{ price: { N: '1' } }])
+  expect(await shop.listed()).toEqual(['2 dead', '3 parked'])
+
+  await redrive(shop.system, { ...ANN, select: { group: 'tea' } })
+  await shop.run()
+  expect(catalog.items()).toMatchObject([{ price: { N: '3' } }])
+  expect(await shop.listed()).toEqual([])
 })
 
-it('`onDeadLetter: hold` blocks a group across event types that share a handler name', async () => {
-  const track = (status: string) =>
-    on(
-      `order.${status}`,
-      'track-order',
-      ({ group: pk }, ctx) => ctx.commit([{ Put: { TableName: 'tracking', Item: { pk, status } } }]),
-      { onDeadLetter: 'hold' },
-    )
-  const kit = createConsumerKit({
-    handlers: [track('placed'), track('shipped')],
-    consumer: {
-      around: ({ type }, { redriven }, next) =>
-        type === 'order.placed' && !redriven ? Promise.reject(new Error('no')) : next(),
-    },
+it('a dead letter blocks its group across handlers', async () => {
+  const shop = openGroupedShop(
+    [
+      ['order.placed', 'open'],
+      ['order.canceled', 'cancel'],
+    ],
+    ['open 1'],
+  )
+  await shop.play('order.placed', 'order.canceled')
+  expect(shop.done).toEqual([])
+  shop.failing.clear()
+  await shop.redrive()
+  expect(shop.done).toEqual(['open 1', 'cancel 2'])
+})
+
+it("the receipt sample neither holds a customer's group, nor waits for another handler", async () => {
+  const { sendReceipt } = await import(join(await writePage(PAGE), 'send-receipt.ts'))
+  const refuse = (): never => {
+    throw permanentError('no')
+  }
+  const log = vi.spyOn(console, 'log').mockImplementation((_, key) => key === '1' && refuse())
+  onTestFinished(() => log.mockRestore())
+  const shipped: unknown[] = []
+  const shop = openWiredShop({
+    handlers: [sendReceipt, on('order.placed', 'ship', ({ key }) => shipped.push(key === '3' ? refuse() : key))],
   })
-  const written = () => kit.committer.requests.flatMap(({ writes }) => writes)
-  await kit.send({ group: 'o-1', n: 1, type: 'order.placed' }, { group: 'o-1', n: 2, type: 'order.shipped' })
-  await kit.drain()
-  expect(written()).toEqual([])
-  expect(kit.left()).toEqual(0)
-  await kit.redriveAll()
-  await kit.drain()
-  expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
+  await shop.order([1, 2, 3, 4], 'ann')
+  expect(shipped).toEqual(['1', '2'])
+  expect(log.mock.calls.map(([, key]) => key)).toEqual(['1', '2', '3', '4'])
+  expect(await shop.listed()).toEqual(['1 dead', '3 dead', '4 parked'])
 })
