@@ -93,7 +93,7 @@ async function pauseHandler(name: string): Promise<() => Promise<unknown>> {
 async function replayAll(selected?: { id: string }[], { withEvents = false } = {}): Promise<void> {
   const handlers = payments.handlers.map(({ name }) => `payments/${name}`)
   const ids = (selected ?? (await events())).map(({ id }) => ({ id }))
-  await replay(aws.system(), { events: ids, handlers, again: true, withEvents, by: 'test' })
+  await replay(aws.system(), { events: ids, handlers, again: true, force: true, withEvents, by: 'test' })
 }
 
 /** Replays the events of one type for one handler, without `withEvents`. */
@@ -797,7 +797,7 @@ describe('webhooks', () => {
     assert.equal(await countEvents('refund.changed'), 2)
   })
 
-  test('report a failed refund even if a replay has stored its status first', async () => {
+  test('report a failed refund once if a replay has stored its status first', async () => {
     await cancel(await place())
     await runDue()
     await deliver(hookOf('refund.created'))
@@ -809,7 +809,7 @@ describe('webhooks', () => {
     await expectTotals({ ...PAID, deadLetters: 1 })
   })
 
-  test('report a failed refund once if they are replayed with their events', async () => {
+  test('report a failed refund once, however often they are replayed', async () => {
     await cancel(await place())
     await runDue()
     await deliver(hookOf('refund.created'))
@@ -818,7 +818,7 @@ describe('webhooks', () => {
     const hooks = (await events()).filter(({ source }) => source === 'stripe')
     for (const withEvents of [false, true, true]) {
       await replayAll(hooks, { withEvents })
-      await expectTotals({ ...PAID, deadLetters: withEvents ? 1 : 0 })
+      await expectTotals({ ...PAID, deadLetters: 1 })
     }
   })
 

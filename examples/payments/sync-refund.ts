@@ -17,12 +17,12 @@ export const syncRefund = on(
     const { orderId } = (await stripe.paymentIntents.retrieve(paymentId)).metadata
     const order = orderId ? await findOrder(orderId) : undefined
     if (!order) return // this app did not make the payment
-    // The key reports a failure once. The stored status cannot decide that, because a replay stores it without the event.
+    // The key reports a failure once, also in a replay, which has `eventsAgain`.
     const report = { source: 'payments', key: `refund-failed/${id}`, data: { id, orderId: order.orderId } }
     const events = hasFailed(refund) ? [RefundFailed.create(report)] : []
     await ctx.commit([changeOrder(order, { refunds: { ...order.refunds, [id]: status } })], { events })
   },
-  { ...STRIPE_RETRIES, emits: [RefundFailed] },
+  { ...STRIPE_RETRIES, emits: [RefundFailed], eventsAgain: true },
 )
 
 /** A bank can reject a refund days later. That needs a person, so this makes a dead letter, which triggers an alarm. */

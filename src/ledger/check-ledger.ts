@@ -15,6 +15,7 @@ const MEMBERS = {
   markDead: true,
   completion: true,
   nextPage: true,
+  pageEvents: true,
   noteOutOfTime: true,
   limits: true,
   committer: true,

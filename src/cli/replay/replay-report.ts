@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { formatTime, pluralize, scanText } from '../../ops/format.ts'
+import { isRefusal } from '../../ops/replay/check-replayable.ts'
 import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
 import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
@@ -27,7 +28,7 @@ export function describeReplay(
   { request, plan, said, hints, notices, continuation, hasMissing, target }: Run,
 ): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
-  const { dryRun, missing } = request
+  const { dryRun, missing, force } = request
   const isNamed = request.events !== undefined
   const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
 
@@ -41,13 +42,12 @@ export function describeReplay(
     dangers: [
       notices,
       ...unsaid.filter(isWithEventsAdvice),
-      dryRun && skipWarning(request, summary, plan !== undefined),
-      plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
+      plan !== undefined && !missing && force && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
       plan !== undefined &&
         !missing &&
         request.withEvents &&
-        `! They may have follow-up events already. ${WRITTEN_AGAIN}`,
-      dryRun && repeated && repeatWarning(repeated, hasMissing),
+        `! Finished events may have follow-up events already. ${WRITTEN_AGAIN}`,
+      dryRun && force && repeated && repeatWarning(repeated, hasMissing),
       mayRepeatEvents &&
         `! Ledger rows may have expired for ${pluralize(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
       ...unsaid,
@@ -62,7 +62,7 @@ export function describeReplay(
       notChecked(summary),
       continuation,
     ],
-    next: plan === undefined ? nextStep(summary, request) : afterPlan(request),
+    next: !summary.warnings?.some(isRefusal) && (plan === undefined ? nextStep(summary, request) : afterPlan(request)),
   })
 }
 
@@ -92,27 +92,9 @@ export function repeatWarning(repeated: number, hasMissing: boolean): string {
   return `! ${pluralize(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}${advice}`
 }
 
-const SKIPS =
-  '! For a finished event, a replay saves the items of `ctx.commit`, but skips its follow-up events and cancels, unless the handler has `eventsAgain`. A second replay may not recover them.'
-
-/**
- * Warns that a replay skips follow-up events. It is not among the library's warnings, because it also applies to a correct
- * rebuild, and a script may stop at any warning. It does not depend on `emits`, which a fix may have only just added.
- */
-export function skipWarning(
-  { withEvents, missing, events: named }: ReplayOptions,
-  { repeated, warnings = [], events = [] }: Pick<ReplaySummary, 'repeated' | 'warnings' | 'events'>,
-  isEstimate = false,
-): Block {
-  if (withEvents || missing || !(isEstimate || repeated)) return undefined
-  if (warnings.some(isWithEventsAdvice)) return SKIPS
-  if (named === undefined && events.some(({ noFollowUp }) => noFollowUp))
-    return `${SKIPS} Check the events marked "no follow-up", although a correct run can have that mark too. Replay those that lack a follow-up first, by name and with --with-events.`
-  return `${SKIPS} If the first run left them out, replay with --with-events.`
-}
-
 /** `--missing` also resends an event whose replay has begun, although the handler had finished it before. */
-export const MISSING_SKIPS = `${SKIPS} Some of these events were finished before an earlier replay. If that one had --with-events, this one needs it too.`
+export const MISSING_SKIPS =
+  '! Some of these events were finished before an earlier replay. If that one had --with-events, this one needs it too.'
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
 

@@ -75,7 +75,7 @@ export async function redriveAll(): Promise<string> {
 
 export async function replayAll(): Promise<string> {
   const type = ['--source', SOURCE, '--type', 'order.confirmation-requested', '--handler', HANDLER]
-  const replay = ['replay', ...type, '--per-second', '1000', '--yes', '--by', 'ann']
+  const replay = ['replay', ...type, '--force', '--per-second', '1000', '--yes', '--by', 'ann']
   const killed = await killRepeatedly(replay, 20)
   const { code, json } = await outbox<ReplaySummary>(...replay)
   assert.deepEqual([code, json.whole], [0, true])

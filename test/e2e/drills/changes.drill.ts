@@ -77,7 +77,7 @@ it('`replay` backfills a newly added handler with past events', async () => {
   await drill.run()
   await drill.write({ key: '3', group: 'g' })
   await drill.relayPending()
-  drill.release({ handlers: [handler('pay'), handler('index')] })
+  drill.release({ handlers: [handler('pay'), { ...handler('index'), replayable: true }] })
   await drill.run(MINUTE)
   expect(runs.splice(0).sort()).toEqual(['index 3', 'pay 1', 'pay 2', 'pay 3'])
 

@@ -89,7 +89,7 @@ const SCENES: Record<string, Scene> = {
     for (const n of [16, 17, 18]) await shop.pay(n)
     await shop.run(MINUTE)
     await next('replay .* --scan')
-    await shop.type('replay --source shop --handler shipping/prepare-parcel --yes')
+    await shop.type('replay --source shop --handler shipping/prepare-parcel --force --yes')
     await shop.run(MINUTE)
     expect(shop.runs).toHaveLength(6)
   },

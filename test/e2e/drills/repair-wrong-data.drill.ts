@@ -176,7 +176,7 @@ it('corrects wrong data once for each subscriber, and a replay of the wrong even
   await incident.run()
   expect({ ...amounts, corrections }).toEqual({ shop: own, books: own, corrections: 2 })
 
-  const replay = (what: string) => incident.follow('resume', { 'resume shop/send-invoice': `replay ${what}` })
+  const replay = (what: string) => incident.follow('resume', { 'resume shop/send-invoice': `replay ${what} --force` })
   await replay(`${wrong[0]?.id} --handler books/book`)
   await incident.run()
   expect(amounts.books.get('wrong')).toBe(7)

@@ -48,7 +48,7 @@ it('`status` reports an interrupted replay, and prints the command that resumes 
   const drill = await open()
   await drill.order(['1', '2', '3'], 'customer-9')
   const stop = new AbortController()
-  const selection = { source: 'shop', handlers: ['shop/pay'], by: 'bob', onEstimate: () => true }
+  const selection = { source: 'shop', handlers: ['shop/pay'], by: 'bob', force: true, onEstimate: () => true }
   await replay(
     { ...drill.system, clock: drill.clock },
     { ...selection, signal: stop.signal, onSent: () => stop.abort() },

@@ -140,7 +140,7 @@ describe('commands that only read', () => {
   })
 })
 
-const REPLAY = ['replay', '--source', 'old', '--handler', 'shop/count']
+const REPLAY = ['replay', '--source', 'old', '--handler', 'shop/count', '--force']
 
 it.each<[string, readonly string[], RegExp]>([
   ['an unknown id', ['show', 'abcdef01'], /no .*id that starts with abcdef01/i],

@@ -295,7 +295,7 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
     const [id] = await shop.queued('a')
     await shop.run()
     shop.skip(MINUTE)
-    await runCommand(['replay', id, '--handler', 'shop/pay', '--yes', ...shop.where])
+    await runCommand(['replay', id, '--handler', 'shop/pay', '--force', '--yes', ...shop.where])
 
     const { code, words } = await shop.cli(flag, id, '--yes')
     expect(code).toBe(EXIT.ok)

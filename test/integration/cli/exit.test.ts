@@ -171,7 +171,7 @@ describe.concurrent('after SIGTERM', () => {
     for (const n of [1, 2, 3]) await putRow(relayedRow(orderedRow('g', n, { source: 'shop' })))
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = system.consumers[0] ?? context.expect.fail()
     const consumer = `shop=${ledgerTable},$AWS${new URL(queueUrl).pathname},${deadLetterQueueUrl}`
-    const replay = 'replay --source shop --group g --handler shop/count --yes --json'.split(' ')
+    const replay = 'replay --source shop --group g --handler shop/count --force --yes --json'.split(' ')
     const argv = [...replay, '--outbox-table', aws.outboxTable, '--consumer', consumer]
     const env = { SPEED: '1' }
     const toEngine: Answer = (request, response) => {

@@ -264,7 +264,7 @@ const CHANGES: [string, { runs?: string[]; pauses?: string[]; lost?: number }][]
   ['discard --all --reason test', { runs: ['next-0'] }],
   ['discard shop dead-0 --related --reason test', { runs: ['next-0'] }],
   ['forget shop dead-0', { runs: ['next-0'] }],
-  ['replay shop lost --handler shop/pay', { runs: ['lost'], lost: 0 }],
+  ['replay shop lost --handler shop/pay --force', { runs: ['lost'], lost: 0 }],
   ['verify --repair --after-seconds 0', { runs: ['lost'], lost: 0 }],
   ['verify --accept --reason test --after-seconds 0', { lost: 0 }],
   ['pause shop/mail', { pauses: ['shop/mail', 'shop/other'] }],

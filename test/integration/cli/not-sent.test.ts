@@ -104,7 +104,7 @@ it('once a type is removed from the `ignore` list, `show` does not label its sen
   const next = { handlers: [on('order.seen', 'count', () => {})], ignore: [] }
   deploy(next)
   deployRoutes(next)
-  await type('replay --source shop --handler shop/count --scan --yes')
+  await type('replay --source shop --handler shop/count --force --scan --yes')
   await run()
   await write({ type: 'order.seen', key: 'queued' })
   await relayPending()

@@ -43,7 +43,7 @@ async function getIntoTrouble(world: TestSystem): Promise<void> {
   const stopped = { signal: stop.signal, onProgress: () => stop.abort() }
   await replay(
     { ...world.system, clock: world.clock },
-    { source: 'shop', group: GROUP, handlers: ['shop/pay'], by: 'ann', ...stopped },
+    { force: true, source: 'shop', group: GROUP, handlers: ['shop/pay'], by: 'ann', ...stopped },
   )
   await pause(world.system, { name: 'shop', by: 'ann' })
 }
@@ -144,7 +144,7 @@ it.each(['plain', '-a', '--yes', '-a --yes', "a -- 'b'"])(
 
     const stop = new AbortController()
     const stopped = { signal: stop.signal, onSent: () => stop.abort() }
-    await replay({ ...shop.system, clock: shop.clock }, { events, handlers: ['shop/pay'], by: 'ann', ...stopped })
+    await replay({ ...shop.system, clock: shop.clock }, { force: true, events, handlers: ['shop/pay'], by: 'ann', ...stopped })
     await shop.run()
     expect(runs).toEqual(['first', key, 'first'])
 
@@ -175,7 +175,7 @@ it('`replay` warns how many already handled events will run again', async () => 
   await shop.relayPending()
   shop.queue.purge()
   const type = async (...flags: string[]) => {
-    const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', ...flags, ...shop.where])
+    const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', '--force', ...flags, ...shop.where])
     return { out: out.replace(/\s+/g, ' '), err: err.replace(/\s+/g, ' ') }
   }
   const warning = /1 finished event may commit again\. A handler that is not idempotent.* applies its change twice/

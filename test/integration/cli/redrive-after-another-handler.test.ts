@@ -62,6 +62,7 @@ it.each(['cancelled', 'booked'])(
         'shop',
         ...names,
         '--handler=hotel/charge',
+        '--force',
         ...flags,
         ...world.where,
       ])

@@ -95,7 +95,7 @@ it('`redrive --as` reports a dead letter that the new name has discarded, and it
     await world.run()
   }
 
-  const replayed = await command('replay', id, '--handler', 'shop/pay', '--with-discarded', '--yes')
+  const replayed = await command('replay', id, '--handler', 'shop/pay', '--with-discarded', '--force', '--yes')
   expect(replayed.code).toBe(EXIT.ok)
   await world.run()
   expect(await redrive('--yes')).toMatchObject({ code: EXIT.ok })

@@ -53,7 +53,7 @@ it.for<[string, string, Partial<NewEvent>, Partial<NewEvent>]>([
   }
   expect(await shop.stored()).toEqual(before)
 
-  const { code, out } = await shop.cli(`replay ${name} --handler shop/pay --scan --yes`)
+  const { code, out } = await shop.cli(`replay ${name} --handler shop/pay --force --scan --yes`)
   expect(code).toEqual(EXIT.incomplete)
   expect(out).toEqual(expect.stringContaining('ambiguous'))
   expect(shop.queue.depth().visible).toBe(0)
@@ -96,7 +96,7 @@ it('the other names of a list still count', async () => {
   const events = [{ id: '222222' }, { id: 'c33333' }]
   const summary = await replay(
     { ...shop.system, clock: shop.clock },
-    { events, handlers: ['shop/pay'], by: 'test', onEstimate: () => true },
+    { force: true, events, handlers: ['shop/pay'], by: 'test', onEstimate: () => true },
   )
   expect(summary).toMatchObject({ replayed: 1, leftBecause: { ambiguous: 1 } })
 })

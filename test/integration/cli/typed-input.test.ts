@@ -43,7 +43,7 @@ async function openShop(fail?: () => Error) {
 }
 
 const refused = () => permanentError('refused')
-const REPLAY = 'replay --source shop --handler shop/one'
+const REPLAY = 'replay --force --source shop --handler shop/one'
 
 describe('repeatable filter flags such as --type and --group', () => {
   it('`replay` selects events that match any of the values', async () => {
@@ -63,7 +63,7 @@ describe('repeatable filter flags such as --type and --group', () => {
 
   it('`replay` recognizes a finished replay that was started from code with the same filters', async () => {
     const { system, clock, json } = await openShop()
-    await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
+    await replay({ ...system, clock }, { force: true, source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 

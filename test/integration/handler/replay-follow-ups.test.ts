@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
-import { redrive, replay } from '../../../src/ops/index.ts'
+import { discard, listDeadLetters, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import { ANN, fail, openWiredShop, type Run, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
+import { ANN, fail, openWiredShop, type Run, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
 const TableName = 'orders'
-const SOURCE = { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, again: true, ...ANN }
+const SOURCE = { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, again: true, force: true, ...ANN }
 const RECEIPT = { source: 'mail', type: 'receipt.due', data: 'secret data' }
 const DEADLINE = { source: 'mail', timer: 'unpaid/secret' }
 
@@ -43,7 +44,8 @@ const markPaid =
 
 const rowsOf = (shop: WiredShop, type: string) => shop.outboxRows.items().filter((row) => row['type']?.S === type)
 const logged = (shop: WiredShop, text: string) => shop.logs.filter(({ message }) => `${message}`.includes(text))
-const mayBeNew = (shop: WiredShop) => logged(shop, 'may be new')
+const reasons = async (shop: WiredShop) => (await listDeadLetters(shop.direct)).items.map(({ reason }) => reason)
+const REFUSED = expect.stringMatching(/nothing was written.*--with-events/)
 const generalWarnings = (shop: WiredShop) => logged(shop, 'this replay skips')
 
 describe('a handler with `eventsAgain`', () => {
@@ -145,75 +147,151 @@ it.each([
   expect(rowsOf(shop, 'receipt.due')).toHaveLength(written)
 })
 
-describe('a replay that skips events warns for each commit', () => {
-  it('that has saved items without an event that may be new, and logs neither keys nor data', async () => {
-    const shop = openShop()
-    const ids = await shop.order([1, 2])
-    shop.handle = markPaid({ events: [{ ...RECEIPT, key: 'secret key' }, RECEIPT], cancels: [DEADLINE] })
+describe('a replayed commit with items, and with an event that no earlier run has written,', () => {
+  it('writes nothing, and becomes a dead letter whose advice writes both', async () => {
+    const shop = openShop({ handler: { maxAttempts: 8 } })
+    const [id] = await shop.order([1])
+    shop.handle = markPaid({ events: [{ ...RECEIPT, key: 'secret key' }] })
     await replayAll(shop)
-    expect(shop.orders.items()).toHaveLength(2)
-    expect(rowsOf(shop, 'receipt.due')).toEqual([])
-    expect(
-      mayBeNew(shop)
-        .map(({ eventId }) => eventId)
-        .sort(),
-    ).toEqual(ids.toSorted())
-    expect(mayBeNew(shop)[0]).toMatchObject({ handler: 'c/pay', types: ['receipt.due'], events: 2, cancels: 1 })
-    expect(logged(shop, 'has finished this event before')).toHaveLength(2)
-    expect(JSON.stringify(shop.logs)).not.toContain('secret')
+    expect([shop.orders.items(), rowsOf(shop, 'receipt.due')]).toEqual([[], []])
+    expect(await reasons(shop)).toEqual([REFUSED])
+    expect(shop.runs).toHaveLength(2)
+    expect(JSON.stringify([shop.logs, await reasons(shop)])).not.toContain('secret')
+
+    await discard(shop.system, { select: { all: true }, ...WHY })
+    await replay(shop.system, { events: [{ id }], handlers: ['c/pay'], withEvents: true, withDiscarded: true, ...ANN })
+    await shop.run(MINUTE)
+    expect([shop.orders.items().length, rowsOf(shop, 'receipt.due').length]).toEqual([1, 1])
   })
 
   it.each([
-    ['type', { type: 'payout.due' }, 'payout.due'],
-    ['key', { key: 'second' }, 'receipt.due'],
-  ])('whose event has another %s than that of the first run', async (_, change, type) => {
+    [true, 1],
+    [false, 0],
+  ])('succeeds in a redrive once the handler has `eventsAgain: %s`', async (eventsAgain, events) => {
     const shop = openShop()
-    const same = { ...RECEIPT, type: 'order.unpaid' }
-    shop.handle = ({ ctx }) => ctx.commit([], { events: [same, RECEIPT] })
-    await shop.order([1])
-    shop.handle = markPaid({ events: [same, { ...RECEIPT, ...change }] })
-    await replayAll(shop)
-    expect(mayBeNew(shop)).toMatchObject([{ types: [type] }])
-  })
-
-  it('and does not validate the skipped events', async () => {
-    const shop = openShop()
-    await shop.order([1])
-    shop.handle = markPaid({ events: [null, 7, { type: { secret: 1 } }, { type: 'x'.repeat(999) }] as never })
-    await replayAll(shop)
-    expect(shop.done).toEqual(['pay 1', 'pay 1'])
-    expect(mayBeNew(shop)).toMatchObject([{ types: ['x'.repeat(128)] }])
-  })
-
-  it('and names at most ten types', async () => {
-    const shop = openShop()
-    await shop.order([1])
-    shop.handle = markPaid({ events: upTo(11).map((n) => ({ ...RECEIPT, type: `type.${n}` })) })
-    await replayAll(shop)
-    expect(mayBeNew(shop)).toMatchObject([{ events: 11, types: upTo(10).map((n) => `type.${n}`) }])
-  })
-
-  it('but gives no warning to a script that stops at the first one', async () => {
-    const shop = openShop()
-    await shop.order([1])
-    const warnings: string[] = []
-    const onWarning = (text: string) => void warnings.push(text)
-    const summary = await replay(shop.system, { ...SOURCE, onWarning, onCounted: () => {} })
-    expect([summary.repeated, summary.warnings, warnings]).toEqual([1, undefined, []])
-  })
-
-  it('but not if the commit has failed', async () => {
-    const shop = openShop()
-    shop.handle = markPaid({})
     await shop.order([1])
     shop.handle = markPaid({ events: [RECEIPT] })
     await replayAll(shop)
-    expect([...mayBeNew(shop), ...generalWarnings(shop)]).toEqual([])
+    shop.deploy({ handler: { eventsAgain } })
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(MINUTE)
+    expect([shop.orders.items().length, rowsOf(shop, 'receipt.due').length]).toEqual([1, events])
+    expect(generalWarnings(shop)).toEqual([])
+  })
+
+  it.each<[string, object]>([
+    ['has another type', { type: 'payout.due' }],
+    ['has another key', { key: 'second' }],
+    ['is a second one of its type', {}],
+    ['is a timer', { type: 'payout.due', timer: 'payout', deliverAt: Date.now() }],
+    ['is invalid', { type: { secret: 1 } }],
+  ])('is refused if that event %s', async (_, change) => {
+    const shop = openShop()
+    shop.handle = ({ ctx }) => ctx.commit([], { events: [RECEIPT] })
+    await shop.order([1])
+    shop.handle = markPaid({ events: [RECEIPT, { ...RECEIPT, ...change }] })
+    await replayAll(shop)
+    expect([shop.orders.items(), await reasons(shop)]).toEqual([[], [REFUSED]])
+  })
+
+  it.each([undefined, 'hold'] as const)('does not hold its group, under `onDeadLetter: %s`', async (onDeadLetter) => {
+    const shop = openShop({ handler: { ...(onDeadLetter && { onDeadLetter }) } })
+    await shop.order([1, 2], 'g')
+    shop.handle = markPaid({ events: [RECEIPT] })
+    await replayAll(shop)
+    await shop.order([3], 'g')
+    expect([await shop.listed(), shop.done.at(-1)]).toEqual([['1 dead', '2 dead'], 'pay 3'])
+  })
+
+  it('does not hold its group after it was parked behind an ordinary dead letter', async () => {
+    const shop = openShop()
+    await shop.order([1, 2], 'g')
+    shop.handle = fail
+    await replayAll(shop)
+    await shop.order([3], 'g')
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked', '3 parked'])
+
+    shop.handle = markPaid({ events: [RECEIPT] })
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(MINUTE)
+    await shop.order([4], 'g')
+    expect([await shop.listed(), shop.done.slice(2)]).toEqual([
+      ['1 dead', '2 dead'],
+      ['pay 3', 'pay 4'],
+    ])
+  })
+
+  it('becomes a dead letter at once, even if the handler catches the error', async () => {
+    const shop = openShop({ handler: { maxAttempts: 8 } })
+    await shop.order([1])
+    shop.handle = ({ ctx }) => ctx.commit([put(1)], { events: [RECEIPT] }).catch(() => {})
+    await replayAll(shop)
+    expect([shop.runs.length, await reasons(shop)]).toEqual([2, [REFUSED]])
+  })
+
+  it('is `exhausted` in a second round of `processOnce`', async () => {
+    const shop = openShop()
+    const { clock, outbox } = shop
+    const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock })
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const options = { consumer: 'c', handler: 'pay', eventId: 'a', clock, outbox, logger }
+    await processOnce(ledger, options, () => {})
+    const again = processOnce(ledger, { ...options, round: 1 }, (ctx) => ctx.commit([put(1)], { events: [RECEIPT] }))
+    expect([await again, shop.orders.items()]).toMatchObject([{ status: 'exhausted', reason: REFUSED }, []])
   })
 })
 
-describe('a replay that skips events warns once for each process and handler', () => {
-  it('if it rebuilds a read model', async () => {
+describe('the replay of a handler that works in pages', () => {
+  /** Each page saves an item, and publishes an event for each of its keys. */
+  const paging =
+    (pages: readonly (readonly number[])[], version: string) =>
+    ({ ctx }: Run) => {
+      const page: number = ctx.cursor ?? 0
+      const events = (pages[page] ?? []).map((key) => ({ ...RECEIPT, key: `${key}` }))
+      return ctx.commit([put(`${version}${page}`)], { events, next: page + 1 < pages.length && page + 1 })
+    }
+  const PAGES = upTo(12).map((n) => [n])
+
+  async function openPaged(replayed: readonly (readonly number[])[]) {
+    const shop = openShop()
+    shop.handle = paging(PAGES, 'first')
+    await shop.order([1])
+    await shop.run(MINUTE)
+    shop.handle = paging(replayed, 'again')
+    const saved = (): number => shop.orders.items().filter(({ id }) => id?.S?.startsWith('again')).length
+    return { shop, saved }
+  }
+
+  it.each([
+    ['the same pages', PAGES],
+    ['other pages', [[12, 11, 1], [], [2, 9]]],
+  ])('saves its items if earlier runs have written all its events, in %s', async (_, pages) => {
+    const { shop, saved } = await openPaged(pages)
+    await replayAll(shop)
+    expect([saved(), await reasons(shop), rowsOf(shop, 'receipt.due').length]).toEqual([pages.length, [], 12])
+  })
+
+  it.each([
+    ['the first', [[13], [1]], 0],
+    ['a later', [[1], [2, 13], [3]], 1],
+    ['the last', [[1], [2], [13]], 2],
+  ])('stops at a new event on %s page', async (_, pages, before) => {
+    const { shop, saved } = await openPaged(pages)
+    await replayAll(shop)
+    expect([saved(), await reasons(shop)]).toEqual([before, [REFUSED]])
+  })
+
+  it('waits without using an attempt if it cannot read the earlier pages', async () => {
+    const { shop, saved } = await openPaged([[1], [2]])
+    shop.consumer.once(asks('BatchGetItem', '0000000000000005'), refused('ThrottlingException'))
+    await replayAll(shop)
+    expect(shop.logs).toContainEqual(expect.objectContaining({ reason: 'ThrottlingException' }))
+    expect([saved(), await reasons(shop)]).toEqual([2, []])
+  })
+})
+
+describe('a replay that skips events', () => {
+  it('rebuilds a read model, and warns of nothing', async () => {
     const shop = openShop({ names: ['pay', 'count'] })
     shop.handle = ({ handler, event: { key }, ctx }) => {
       const timer = { timer: `${handler}/${key}`, type: 'order.unpaid', deliverAt: shop.clock.now() + DAY }
@@ -224,18 +302,30 @@ describe('a replay that skips events warns once for each process and handler', (
     const before = [shop.orders.items(), rowsOf(shop, 'receipt.due'), rowsOf(shop, 'order.unpaid')]
     await replayAll(shop, { handlers: ['c/pay', 'c/count'] })
     expect([shop.orders.items(), rowsOf(shop, 'receipt.due'), rowsOf(shop, 'order.unpaid')]).toEqual(before)
-    expect(mayBeNew(shop)).toEqual([])
-    expect(
-      generalWarnings(shop)
-        .map(({ handler }) => handler)
-        .sort(),
-    ).toEqual(['c/count', 'c/pay'])
+    expect([await reasons(shop), generalWarnings(shop)]).toEqual([[], []])
     expect(logged(shop, 'are not written again')).toHaveLength(40)
-    shop.deploy()
-    await replayAll(shop)
-    expect(generalWarnings(shop)).toHaveLength(3)
   })
 
+  it('gives no warning to a script that stops at the first one', async () => {
+    const shop = openShop()
+    await shop.order([1])
+    const warnings: string[] = []
+    const onWarning = (text: string) => void warnings.push(text)
+    const summary = await replay(shop.system, { ...SOURCE, onWarning, onCounted: () => {} })
+    expect([summary.repeated, summary.warnings, warnings]).toEqual([1, undefined, []])
+  })
+
+  it('names at most ten types in its log, each cut to 128 characters', async () => {
+    const shop = openShop()
+    await shop.order([1])
+    const events = [null, { type: 'x'.repeat(999) }, ...upTo(10).map((n) => ({ type: `type.${n}` }))]
+    shop.handle = ({ ctx }) => ctx.commit([], { events: events as never })
+    await replayAll(shop)
+    expect(generalWarnings(shop)).toMatchObject([{ types: ['x'.repeat(128), ...upTo(9).map((n) => `type.${n}`)] }])
+  })
+})
+
+describe('a replay that skips what it cannot check warns once for each process and handler', () => {
   const check = { TableName, Key: { id: { S: 'other' } }, ConditionExpression: 'attribute_not_exists(id)' }
   it.each<[string, (run: Run) => unknown]>([
     ['cancels', markPaid({ cancels: [DEADLINE] })],
@@ -245,13 +335,13 @@ describe('a replay that skips events warns once for each process and handler', (
       ({ event, ctx }) =>
         ctx.commit([{ ConditionCheck: { ...check, Key: { id: { S: `${event.key}` } } } }], { events: [RECEIPT] }),
     ],
-    ['pages', ({ event, ctx }) => ctx.commit([put(event.key)], { events: [RECEIPT], next: !ctx.cursor && 2 })],
   ])('for %s', async (_, handle) => {
     const shop = openShop()
     await shop.order([1, 2])
     shop.handle = handle
     await replayAll(shop)
-    expect([mayBeNew(shop).length, generalWarnings(shop).length]).toEqual([0, 1])
+    expect([await reasons(shop), generalWarnings(shop).length]).toEqual([[], 1])
+    expect(JSON.stringify(shop.logs)).not.toContain('secret')
   })
 
   it('but not if the handler commits only items, or with `withEvents`', async () => {

@@ -33,7 +33,7 @@ const pagesOf = (handler: string, ...pages: number[]) => pages.map((page) => `${
 const ALL = pagesOf('fan', 1, 2, 3, 4, 5)
 const RENAMED = [...pagesOf('fan', 1, 2), ...pagesOf('send', 3, 4, 5)]
 const AS = { ...ANN, select: { handler: 'c/fan' }, as: 'c/send' }
-const REPLAY = { ...ANN, source: 'shop', group: 'g', handlers: ['c/fan'] }
+const REPLAY = { force: true, ...ANN, source: 'shop', group: 'g', handlers: ['c/fan'] }
 
 async function outcomesOf(shop: WiredShop, options: Parameters<typeof redrive>[1]) {
   const outcomes: RedriveOutcome[] = []

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { replay } from '../../../src/ops/index.ts'
+import { listDeadLetters, replay } from '../../../src/ops/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { ANN } from '../../support/setups/wired-shop.ts'
 import { openPage } from './open-page.ts'
@@ -22,7 +22,7 @@ async function deliver(page: string, file: string, name: string, isSwallowed: bo
   await aws.idle()
   const replayIt = async () => {
     const handlers = [`wallets/${sample.name}`]
-    await replay(aws.system(), { source: 'api', handlers, again: true, onEstimate: () => true, ...ANN })
+    await replay(aws.system(), { source: 'api', handlers, again: true, force: true, onEstimate: () => true, ...ANN })
     await aws.advanceTime(MINUTE)
   }
   const published = async () => (await aws.events()).slice(1).map(({ type }) => type)
@@ -39,13 +39,12 @@ it.each([true, false])('replays of `credit-refund` book and publish once. First 
   expect(credit.warn).not.toHaveBeenCalled()
 })
 
-it('the replay of a declined withdrawal warns if it debits the wallet without an event', async () => {
+it('a forced replay of a declined withdrawal does not debit the wallet without an event', async () => {
   const withdrawal = await deliver('docs/guides/handle-events.md', 'withdraw.ts', 'withdraw', false)
   await withdrawal.put('wallets', { walletId: 'w', balance: 80 })
   await withdrawal.replayIt()
-  expect(await withdrawal.read('wallets')).toMatchObject([{ balance: 30 }])
+  expect(await withdrawal.read('wallets')).toMatchObject([{ balance: 80 }])
   expect(await withdrawal.published()).toEqual(['withdrawal.declined'])
-  expect(withdrawal.warn.mock.calls).toMatchObject([
-    [expect.stringContaining('may be new'), { types: ['withdrawal.approved'] }],
-  ])
+  const { items } = await listDeadLetters(withdrawal.aws.system())
+  expect(items).toMatchObject([{ reason: expect.stringContaining('--with-events') }])
 })

@@ -66,7 +66,7 @@ it('the operations treat a row of another Region as their own', async () => {
   await redrive(system, { select: { all: true }, by })
   await aws.idle()
   expect(await verify(system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true, checked: 1 })
-  expect(await replay(system, { events: [ref], handlers: ['shipping/ship'], again: true, by })).not.toHaveProperty(
+  expect(await replay(system, { force: true, events: [ref], handlers: ['shipping/ship'], again: true, by })).not.toHaveProperty(
     'warnings',
   )
   await aws.idle()

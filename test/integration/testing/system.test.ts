@@ -84,7 +84,7 @@ it('serves the other operations', async () => {
   expect((await showMap(system)).types[0]?.receivers).toHaveLength(3)
   expect((await showEvent(system, ref))?.handlers).toHaveLength(3)
   expect(await verify(system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true, checked: 3 })
-  await replay(system, { events: [ref], handlers: ['mail/run'], again: true, by })
+  await replay(system, { force: true, events: [ref], handlers: ['mail/run'], again: true, by })
   await aws.idle()
   expect(handled.slice(3)).toEqual(['mail'])
   expect(JSON.stringify(await showEvent(system, ref, { data: true }))).toContain('Ada')

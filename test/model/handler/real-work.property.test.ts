@@ -150,7 +150,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     if (kind === 'replay' && hasQueue) {
       ;[mayRepeat, mayReorder] = [true, true]
       await operate((system) =>
-        ops.replay(system, { source: 'shop', type: 't', handlers: ['c/fan'], by, onEstimate: () => true }),
+        ops.replay(system, { force: true, source: 'shop', type: 't', handlers: ['c/fan'], by, onEstimate: () => true }),
       )
     }
     if (kind === 'purge and repair' && hasQueue) {

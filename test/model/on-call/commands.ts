@@ -142,7 +142,7 @@ async function prepareForget(world: World, event: Written): Promise<Run> {
 function prepareReplay(world: World, { lane, group, missing = false }: Only<'replay'>): Run {
   const { replays } = world.record
   replays.set(`${lane} ${group}`, (replays.get(`${lane} ${group}`) ?? 0) + 1)
-  const options = { source: 'shop', group, handlers: [world.handlerOf(lane)], missing, by, again: true }
+  const options = { source: 'shop', group, handlers: [world.handlerOf(lane)], missing, by, again: true, force: true }
   // A replay of a handler that is not deployed makes dead letters that no one is owed.
   if (lane === 'loose' && !world.deployed.hasLoose) return async () => {}
   return (system) =>

@@ -107,7 +107,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
         const next = mistake === 'brings all back at once' ? undefined : wrong[n + 1]
         const due = later.filter(({ sequence }) => next === undefined || Number(sequence) < Number(next.sequence))
         later = later.filter((one) => !due.includes(one))
-        if (due.length > 0) await confirm(`replay ${idsOf(due)} --handler shop/send-invoice --with-discarded`)
+        if (due.length > 0) await confirm(`replay ${idsOf(due)} --handler shop/send-invoice --force --with-discarded`)
       }
       const audit = await shop.finish()
       return { moved, revenue, audit }
@@ -166,8 +166,8 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
           await resume('shop/refund')
           await transact([inGroup('order.corrected', 700)])
           await shop.pass(5 * MINUTE)
-        } else await confirm(`replay ${idsOf(await search('order.paid'))} --handler shop/charge --with-events`)
-        await shop.type(`replay ${later} --with-discarded --yes`, 'any')
+        } else await confirm(`replay ${idsOf(await search('order.paid'))} --handler shop/charge --with-events --force`)
+        await shop.type(`replay ${later} --with-discarded --force --yes`, 'any')
         if (fault === 'was swallowed') await resume('shop/refund')
         await shop.pass(HOUR)
 
@@ -274,7 +274,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
         resumeAll: () => resume('shop/add-fee', 'mail/remind', 'mail/send'),
         bringBack: async (event: SearchedEvent): Promise<void> => {
           for (const handler of handlersWith(event, 'discarded'))
-            await confirm(`replay ${event.id} --handler ${handler} --with-discarded`)
+            await confirm(`replay ${event.id} --handler ${handler} --force --with-discarded`)
         },
       }
     }
@@ -336,7 +336,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       if (waits) await shop.pass(HOUR)
       expect(/\brelayed\b/.test((await shop.type(`show ${id}`, 'any')).words)).toBe(waits)
 
-      await shop.type(`replay ${id} --handler mail/send --with-discarded --yes`, waits ? 0 : 1)
+      await shop.type(`replay ${id} --handler mail/send --force --with-discarded --yes`, waits ? 0 : 1)
       await shop.pass(HOUR)
       expect(await shop.finish()).toEqual({})
       expect(done.mails).toEqual(mails)
@@ -355,7 +355,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       await resumeAll()
       await shop.pass(HOUR + MINUTE)
 
-      if (isReplayed) await confirm(`replay ${id} --handler mail/send --with-events`)
+      if (isReplayed) await confirm(`replay ${id} --handler mail/send --force --with-events`)
       expect(await shop.finish()).toEqual({})
       expect(done).toEqual({ fees: 1, reminders: 1, mails })
     })
@@ -403,7 +403,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
       const page = await shop.read(`${PAGE}#6-resume-and-replay`)
       page.says('Its calls keep their idempotency key')
 
-      await confirm(`replay ${id} --handler shop/charge --with-events`)
+      await confirm(`replay ${id} --handler shop/charge --force --with-events`)
       expect(await shop.finish()).toEqual({})
       expect(idempotencyKeys).toEqual([expect.any(String), idempotencyKeys[0]])
     })

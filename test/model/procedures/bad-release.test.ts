@@ -92,7 +92,7 @@ describe('a reservation that has been canceled since', () => {
     const page = await shop.read(`${PAGE}#a-handler-did-nothing`)
     page.says('keep only the ids that make its result right')
     expect((await page.type('show shop --group own')).words).toContain('shop/release handled')
-    if (isReplayed) await page.type(`replay ${idOf(shop, 'reserved')} --handler shop/reserve --with-events --yes`)
+    if (isReplayed) await page.type(`replay ${idOf(shop, 'reserved')} --handler shop/reserve --with-events --force --yes`)
     expect(await shop.finish()).toEqual({})
     expect(stock.free).toBe(free)
   })

@@ -51,6 +51,6 @@ it('a waiting event whose row has expired survives as a dead letter', async () =
 it('a discard loses that event, because a replay leaves it out', async () => {
   const { shop, id } = await openExpiredDeadlock()
   await shop.type(`discard ${id} --handler shop/ship --retrying --reason deadlock --yes`)
-  await shop.type(`replay ${id} --handler shop/ship --with-discarded --yes`, 'any')
+  await shop.type(`replay ${id} --handler shop/ship --force --with-discarded --yes`, 'any')
   expect(await shop.finish()).toEqual({ never: ['ship waiting'] })
 })

@@ -51,7 +51,7 @@ it('the audit finds effects that are lost, repeated or late, and events that are
   await shop.pass(MINUTE)
   shop.fix()
   await shop.type('redrive --group own --yes')
-  await shop.type('replay --source billing --group own --handler shipping/prepare-parcel --again --yes')
+  await shop.type('replay --source billing --group own --handler shipping/prepare-parcel --force --again --yes')
   await shop.pass(MINUTE)
   await shop.deploy({ consumers: { shipping: { isEnabled: false } } })
   await shop.place('own', 'lost')

@@ -38,7 +38,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const { out } = await page.next('verify --after-seconds 0 --repair --yes', 1)
     await shop.pass(MINUTE)
     page.says('The `replay` command that the repair prints')
-    await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --yes`)
+    await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --force --yes`)
     expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),
       twice: ['prepare-parcel lost', 'prepare-parcel next'],
@@ -47,7 +47,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
 
   it.each([
     ['leaves the charges alone if it names only the other handler', 'shop/confirm', []],
-    ['control: repeats the charges if it is pasted', undefined, ['charge lost', 'charge next']],
+    ['control: repeats the charges if it is pasted, and forced', undefined, ['charge lost', 'charge next']],
   ])('the replay that a repair prints %s', async (_, handler, charges) => {
     const shop = openShop(seed)
     shop.traffic.isOn = false
@@ -57,7 +57,8 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await shop.pass(MINUTE)
     page.says('name exactly the handlers that write the item')
     const [printed = ''] = /replay .*--group own.*/.exec(out.replaceAll('\\\n', '')) ?? []
-    await shop.type(`${handler ? printed.replace(/--handler .*(?= --from)/, `--handler ${handler}`) : printed} --yes`)
+    expect((await shop.type(`${printed} --yes`, 2)).words).toContain('not declared `replayable: true`')
+    await shop.type(`${handler ? printed.replace(/--handler .*(?= --from)/, `--handler ${handler}`) : printed} --force --yes`)
     const { twice = [] } = await shop.redriveAndFinish()
     expect(twice.toSorted()).toEqual([...charges, 'confirm lost', 'confirm next'])
   })
@@ -137,7 +138,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
   it('a replay repeats only the selected handler, writes no follow-up event, and ends with the newest event', async () => {
     const shop = openShop(seed)
     await shop.start()
-    const page = await shop.read('operate/replay.md', { 'shipping/prepare-parcel': 'shop/charge' })
+    const page = await shop.read('operate/replay.md', { 'shipping/prepare-parcel': 'shop/charge --force' })
     expect((await page.peek('replay', 'any')).words).toContain('can succeed now, redrive them')
     shop.fix()
     await shop.type('redrive --handler shop/charge --yes')
@@ -149,7 +150,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     let { words } = await page.next('replay', 'any')
     while (words.includes('Run the command again')) {
       await untilSent(shop)
-      words = (await shop.type('replay --source shop --handler shop/charge --yes', 'any')).words
+      words = (await shop.type('replay --source shop --handler shop/charge --force --yes', 'any')).words
     }
 
     const { twice = [], ...rest } = await shop.redriveAndFinish()

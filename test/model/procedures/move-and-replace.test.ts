@@ -287,7 +287,7 @@ it('behind a topic, both consumers keep their name, and the commands still tell 
   const shop = await startShop(1, { topic: 'orders' })
   const { addConsumer, drain, switchOver } = await openMove(shop, isMoving)
   await addConsumer()
-  const replay = `replay --source shop --group a --handler ${MOVED} --again --yes`
+  const replay = `replay --source shop --group a --handler ${MOVED} --force --again --yes`
   expect((await shop.type(replay, 2)).words).toContain('several are called shop')
   await drain()
   await switchOver()

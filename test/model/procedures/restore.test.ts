@@ -382,7 +382,7 @@ describe('restoring a ledger', () => {
     const shop = openWithKeys(SEED)
     const page = await shop.read(LEDGER)
     page.says('A `replay` without `--missing` needs `--again`')
-    const backfill = 'replay --source shop --group past --handler shop/index --yes'
+    const backfill = 'replay --source shop --group past --handler shop/index --force --yes'
     const { audit } = await restore(shop, {
       before: async () => {
         await shop.place('past', 'old')

@@ -68,8 +68,8 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const page = await shop.read(`${RUNBOOK}#a-redrive-waits-behind-a-later-event`)
     page.says('`discard` the waiting event by its id, with `--handler` and `--retrying`')
     await shop.type(`discard ${waiting} --handler shop/ship --retrying --reason deadlock --yes`)
-    page.says('`replay` the discarded event by its id, with `--handler` and `--with-discarded`')
-    await page.type(`replay ${waiting} --handler shop/ship --with-discarded --yes`)
+    page.says('`replay` the discarded event by its id, with `--handler`, `--with-discarded` and `--force`')
+    await page.type(`replay ${waiting} --handler shop/ship --force --with-discarded --yes`)
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 

@@ -141,7 +141,7 @@ it('37 named events of 175 kB in one group are replayed, although a batch read s
   const events = Array.from({ length: 37 }, () => site.write('g', { data: 'x'.repeat(175_000) }).names)
   await site.pass(10 * MINUTE)
 
-  await site.operate((system) => replay(system, { events, handlers: ['c/h'], by: 'ann' }))
+  await site.operate((system) => replay(system, { force: true, events, handlers: ['c/h'], by: 'ann' }))
   await site.pass(10 * MINUTE)
   expect(runs).toBe(2 * 37)
 })

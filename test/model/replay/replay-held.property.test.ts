@@ -54,7 +54,7 @@ it("a group's newest event is always handled last, even if a replay causes dead 
     await pass(1500)
     for (let n = 0; n < replays; n++)
       await operate((system) =>
-        replay(system, { source: 'shop', group: 'g', handlers: ['c/h'], by: 'me', again: true }),
+        replay(system, { force: true, source: 'shop', group: 'g', handlers: ['c/h'], by: 'me', again: true }),
       ).catch((error) => /holds group/.test(error.message) || violation(`replay threw ${error}`))
     await pass(5 * MINUTE)
     await site.stopFaults()

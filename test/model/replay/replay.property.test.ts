@@ -58,7 +58,7 @@ it('a replay that is rerun after crashes eventually resends every event', async 
         consumers: [{ name: 'c', ledgerTable: 'ledger', queueUrl: queue.url, deadLetterQueueUrl: letters.url }],
         clock: process.clock,
       }
-      const options = { source: 'shop', handlers: ['c/h'], by: 'me', perSecond, onEstimate: () => true }
+      const options = { source: 'shop', handlers: ['c/h'], by: 'me', force: true, perSecond, onEstimate: () => true }
       const { whole = false } = await replay(system, options).catch((error) => {
         simulator.transcript.tell('operator', () => String(error))
         return { whole: false }

@@ -74,7 +74,7 @@ async function take(world: World, step: Step): Promise<unknown> {
           outcome === 'done' && record.get(id)?.outcomes.set(handler.slice('c/'.length), 'discarded'),
       })
     case 'backfill':
-      return replay(system, { source: 'shop', handlers: [`c/${step.handler}`], again: true, ...AGREE, ...WHO }).catch(
+      return replay(system, { force: true, source: 'shop', handlers: [`c/${step.handler}`], again: true, ...AGREE, ...WHO }).catch(
         (error) => expect(String(error)).toContain('so a replay would run old events after newer ones'),
       )
     case 'verify':

@@ -7,6 +7,7 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../../src/event/codec.ts'
 import { LOCAL_MAPPING_KEY } from '../../../src/handler/task/local-report.ts'
 import { completionAction, pageActions } from '../../../src/ledger/claim/commit-actions.ts'
+import { createPageEvents } from '../../../src/ledger/claim/page-events.ts'
 import { createLetters } from '../../../src/ledger/dead-letters/letters.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims, type Ledger } from '../../../src/ledger/ledger.ts'
@@ -70,6 +71,7 @@ export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptio
     pauses: createPauses(store.direct),
     nextPage: (claim, page, written) =>
       pageActions('ledger', claim, page, written, { now: clock.now(), keepSeconds: 86_400 }),
+    pageEvents: createPageEvents(store.direct),
     limits: { ...createLimits(store.direct), awaitTurn: claims.awaitTurn },
     noteManifest: async () => undefined,
     swapWorkerName: createWorkerNames(store.direct),

@@ -33,7 +33,7 @@ type Deployment = Partial<ConsumerOptions> & {
   readonly api?: typeof CURRENT
   /** The names of the handlers, unless `handlers` replaces them. Default: `pay`. */
   readonly names?: readonly string[]
-  /** Default: one attempt. */
+  /** Default: one attempt, and `replayable`. */
   readonly handler?: Parameters<typeof on>[3]
   /** Its dead letters are only in the DLQ. */
   readonly withoutLetters?: boolean
@@ -142,7 +142,7 @@ export function openWiredShop({
           await shop.handle({ handler: name, event, ctx })
           if (isAlive) shop.done.push(`${name} ${event.key}`)
         },
-        { maxAttempts: 1, ...handler },
+        { maxAttempts: 1, ...(api === CURRENT && { replayable: true }), ...handler },
       ),
     )
     const functions = parts.map(({ name, urls, ledgerTable }) => {

@@ -19,7 +19,7 @@ it.each([
   const counted: unknown[] = []
   const count = on('order.placed', 'count', ({ key }) => void counted.push(key))
   const world = await startSystemWithCli(engine.client, { c: { handlers: [count] } })
-  const argv = ['replay', '--source', 'shop', '--handler', 'c/count', '--yes', ...world.where]
+  const argv = ['replay', '--source', 'shop', '--handler', 'c/count', '--force', '--yes', ...world.where]
   const keys = Array.from({ length: 12 }, (_, n) => `order-${n}`)
   for (const key of keys) await world.write({ key, group: 'g' })
   await world.run()

@@ -20,7 +20,7 @@ afterAll(engine.stop)
 afterEach(() => void vi.restoreAllMocks())
 
 const REPLAY = 'replay --source shop --handler shop/pay'
-const OPTIONS = { source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
+const OPTIONS = { force: true, source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
 const iso = (at: number): string => new Date(at).toISOString()
 const flat = (text: string): string => text.replace(/\s+/g, ' ')
 
@@ -39,7 +39,7 @@ async function openShop() {
   vi.spyOn(systemClock, 'now').mockImplementation(clock.now)
 
   const type = async (line: string) => {
-    const printed = await runCommand([...line.split(' '), ...world.where])
+    const printed = await runCommand([...line.split(' '), ...(line.startsWith('replay') ? ['--force'] : []), ...world.where])
     // The engine's clock does not skip with ours.
     const ran = { ...printed, err: printed.err.replace(/! The clock of this machine.*?wrong\.\n/s, '') }
     return {
@@ -527,7 +527,7 @@ describe('`search` prints a group by sequence', () => {
 
 describe('--missing', () => {
   it('warns of skipped follow-up events only if an event was finished before', async () => {
-    const SKIPS = 'skips its follow-up events'
+    const SKIPS = 'If that one had --with-events'
     const shop = await openShop()
     await shop.order(1)
     await shop.write({ key: 'lost' })

@@ -33,7 +33,7 @@ async function openShop(keys: readonly string[], source = 'shop') {
   await world.run()
   runs.length = 0
   const type = async (...args: readonly string[]) => {
-    const result = await runCommand(['replay', ...args, ...world.where])
+    const result = await runCommand(['replay', ...args, '--force', ...world.where])
     return { ...result, said: (result.out + result.err).replaceAll(/\s+/g, ' ') }
   }
   /** The events of a dry run, as `key handlers`. */
@@ -221,57 +221,25 @@ it('`replay --with-events` warns before it offers --yes for a source that it has
   expect((await type('--source', 'shop', ...PAY)).said).not.toContain('written again')
 })
 
-describe('`replay` says once that it skips follow-up events and cancels', () => {
-  const SKIPS =
-    /skips its follow-up events and cancels, unless the handler has `eventsAgain`\. A second replay may not/g
-  const SOURCE = ['--source', 'shop']
-
-  it.each([
-    ['the estimate', SOURCE],
-    ["a source's dry run", [...SOURCE, '--scan']],
-    ["a source's dry run with --json", [...SOURCE, '--scan', '--json']],
-    ["a source's replay", [...SOURCE, '--yes']],
-    ['a named dry run', ['shop', '1']],
-    ['a named replay', ['shop', '1', '--yes']],
-    ['a named replay with --json', ['shop', '1', '--yes', '--json']],
-  ])('in %s, with and without `emits`', async (_, args) => {
-    const { type } = await openShop(['1'])
-    for (const handler of ['shop/pay', 'shop/mail']) {
-      const { code, said, out, err } = await type(...args, '--handler', handler)
-      expect(code).toBe(EXIT.ok)
-      expect(said.match(SKIPS)).toHaveLength(1)
-      expect(said).toContain('--with-events')
-      if (args.includes('--yes')) expect(err).toContain('eventsAgain')
-      if (args.includes('--json')) expect(out).not.toContain('A second replay may not')
-    }
-  })
-
-  it('but not with --with-events or --missing, or if no event is finished', async () => {
-    const { type } = await openShop(['1', 'bad'])
-    for (const args of [
-      [...SOURCE, '--with-events'],
-      [...SOURCE, '--with-events', '--yes'],
-      [...SOURCE, '--missing'],
-      ['--source', 'other', '--scan'],
-      ['shop', 'bad', '--yes'],
-    ])
-      expect((await type(...args, ...PAY)).said, `${args}`).not.toMatch(SKIPS)
-  })
-
-  it('and does not repeat the advice for named events', async () => {
-    const { type } = await openShop(['1'])
-    const named = ['shop', '1', '--handler', 'shop/mail']
-    expect((await type(...named)).said.match(/--with-events/g)).toHaveLength(1)
-    expect((await type(...named, '--json')).said).not.toContain('by name')
-  })
-
-  it('and advises naming the events of a source that lack a follow-up', async () => {
-    const { type } = await openShop(['1'])
-    const advice = /no follow-up .* a correct run can have that mark too\. .* by name and with --with-events/
-    expect((await type(...SOURCE, '--scan', '--handler', 'shop/mail')).said).toMatch(advice)
-    expect((await type(...SOURCE, '--scan', ...PAY)).said).not.toContain('that mark')
-  })
+it('`replay` advises --with-events once for a named event that has no follow-up', async () => {
+  const { type } = await openShop(['1'])
+  expect((await type('shop', '1', '--handler', 'shop/mail')).said.match(/--with-events/g)).toHaveLength(1)
 })
+
+it.each([[['--source', 'shop']], [['--source', 'shop', '--scan']], [['shop', '1']]])(
+  '`replay %j` without --force does not offer --yes for a handler that is not `replayable`, and refuses it',
+  async (args) => {
+    const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+    await world.write({ key: '1' })
+    await world.run()
+
+    const line = ['replay', ...args, ...PAY, ...world.where]
+    const { out } = await runCommand(line)
+    expect(out).toContain('This replay would be refused')
+    expect(out).not.toContain('--yes')
+    expect(await runCommand([...line, '--yes'])).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--force') })
+  },
+)
 
 it('`replay --with-events` says that it corrects no follow-up event that has a key', async () => {
   const { type } = await openShop(['1'])

@@ -34,7 +34,7 @@ const put = async (...rows: readonly RowImage[]) => {
 const start = (options: Partial<ReplayOptions> = {}, system: Partial<TablesAndQueues['system']> = {}) =>
   replay(
     { ...world.system, clock: systemClock, ...system },
-    { source, handlers: ['shop/count'], by: 'me', perSecond: 1000, onEstimate: () => true, ...options },
+    { force: true, source, handlers: ['shop/count'], by: 'me', perSecond: 1000, onEstimate: () => true, ...options },
   )
 /** Drains the queue, and returns its messages. */
 const arrived = () => {

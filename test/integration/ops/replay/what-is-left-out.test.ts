@@ -45,7 +45,7 @@ async function openShop(...keys: readonly string[]) {
     const { pk, sk } = rows.find((row) => row['id']?.S === ids[key] && row['body']) ?? expect.fail()
     return { TableName: system.outboxTable, Key: { pk, sk } as never }
   }
-  const request = { source: 'shop', handlers: ['shop/view'], by: 'ann', again: true, onEstimate: () => true }
+  const request = { force: true, source: 'shop', handlers: ['shop/view'], by: 'ann', again: true, onEstimate: () => true }
   const start = (options: Partial<ReplayOptions> = {}, dynamo = system.dynamo) => {
     world.skip(1000)
     return replay({ ...system, dynamo, clock: world.clock }, { ...request, ...options })
@@ -201,7 +201,7 @@ describe('replaying a discarded event', () => {
 
   it('reports the skipped event in the CLI output, with counts for each handler', async () => {
     const { where } = await withDiscardedSecond()
-    const line = 'replay --source shop --group g --handler shop/view shop/mail shop/new'.split(' ')
+    const line = 'replay --force --source shop --group g --handler shop/view shop/mail shop/new'.split(' ')
     const { out } = await runCommand([...line, ...where])
     expect(out).toMatch(/shop\/view does not get 1 discarded event.\n.*--with-discarded/)
     expect(out).toContain('  shop/mail: 3 handled\n  shop/new: 3 not started\n  shop/view: 2 handled\n')

@@ -33,7 +33,7 @@ describe("when an event's handler is not deployed, `verify`", () => {
   it('reports the event as lost if it is redriven and the queue is then purged', async () => {
     const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
-    const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
+    const request = { force: true, source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
     await replay({ ...world.system, clock: world.clock }, request)
     await world.run(HOUR)
     await redrive(world.system, ALL)

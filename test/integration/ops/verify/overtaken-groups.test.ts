@@ -106,7 +106,7 @@ it('after resending an event out of order, `verify --repair` suggests a `replay`
   const [, name = '', from = ''] =
     /replay --source shop --group g --handler (\S+) --from (\S+) --again\n/.exec(printed(result)) ?? []
   runs.length = 0
-  const selection = { source: 'shop', group: 'g', handlers: [name], from: Date.parse(from) }
+  const selection = { force: true, source: 'shop', group: 'g', handlers: [name], from: Date.parse(from) }
   await replay({ ...world.system, clock: world.clock }, { ...selection, ...ANN })
   await world.run(MINUTE)
   expect(runs).toEqual(['index 2', 'index 3'])

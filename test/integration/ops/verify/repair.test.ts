@@ -19,7 +19,7 @@ it("`replay` lists a handler as an event's recipient only if it subscribes to th
   })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
   const sent: string[] = []
-  const selection = { source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
+  const selection = { force: true, source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
   // Use a clock that really waits. The system's default test clock skips sleeps, so each send would time out
   // immediately.
   const system = { ...world.system, clock: world.clock }
@@ -36,7 +36,7 @@ it.each([
   const world = await startLossySystem({ shop: { handlers, ...reading } })
   await world.deliver({ type: 'lent', group: 'g' })
   const sent: string[] = []
-  const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+  const selection = { force: true, source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
   await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
   expect(sent).toEqual(['shop/take-back'])
 })

@@ -58,7 +58,7 @@ describe('`verify`', () => {
 
     await replay(
       { ...world.system, clock: world.clock },
-      { source: 'shop', handlers: ['shop/index'], by: 'ann', onEstimate: () => true },
+      { force: true, source: 'shop', handlers: ['shop/index'], by: 'ann', onEstimate: () => true },
     )
     await world.run(MINUTE)
     expect(await world.check()).toEqual({ ...CLEAN, checked: 4, notes: notes.slice(0, 1) })

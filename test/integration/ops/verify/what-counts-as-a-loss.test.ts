@@ -101,7 +101,7 @@ describe('`verify` still reports a lost event', () => {
     await redrive(world.system, ALL)
     await world.run(MINUTE)
     retrying.add('pay 1')
-    const again = { source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
+    const again = { force: true, source: 'shop', handlers: ['shop/pay'], by: 'ann', onEstimate: () => true }
     await replay({ ...world.system, clock: world.clock }, again)
     await world.run()
     world.queue.purge()

@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => engine.stop())
 
 const ANN = { by: 'ann' }
-const REPLAY = { ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000, onEstimate: () => true }
+const REPLAY = { force: true, ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000, onEstimate: () => true }
 const MISSING = { ...REPLAY, missing: true }
 
 /** Sets up a consumer whose handler `pay` throws a permanent error for the event with the key `dead`. */
