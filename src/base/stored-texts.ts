@@ -5,8 +5,6 @@
 
 /** The prefix of the stored reason when an event is deferred because of an outage or a conflict. */
 export const WAIT_REASON_PREFIX = 'waits because of '
-/** The suffix of such a reason if the handler has run, and its commit was denied. */
-export const AFTER_RUN_SUFFIX = ', after the handler has run'
 /** The prefix of the stored reason when an event waits for a rate limit. `examples/list-duplicates.mjs` matches it. */
 export const TURN_REASON_PREFIX = 'waits for its turn under the rate limit '
 /** The suffix of the error message for a handler timeout. */

@@ -5,7 +5,7 @@ import { formatDuration, formatTime, pluralize, shellQuote } from '../../ops/for
 import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
 import type { LogHint, Notice } from '../../ops/notice.ts'
 import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
-import { isDanger, isWarning, worstFirst } from '../../ops/status/severity.ts'
+import { isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
 import { type QueueDepth, queueName } from '../../ops/store/sqs-queues.ts'
@@ -66,11 +66,8 @@ function interval(given: string | true): number {
 type Warning = Pick<Notice, 'text' | 'command'> & LogHint
 
 export function describeStatus(status: InternalStatus, outboxTable: string | undefined): Block {
-  const notes = status.notes.filter((note) => !note.isGuess && !isDanger(note))
-  const problems = [
-    ...status.notes.filter(isDanger),
-    ...worstFirst(status.concerns).map((concern) => ({ ...concern, text: `${concern.text}.` })),
-  ]
+  const notes = status.notes.filter((note) => !note.isGuess)
+  const problems = worstFirst(status.concerns).map((concern) => ({ ...concern, text: `${concern.text}.` }))
 
   const next = problems.find(({ command }) => command !== undefined)?.command
   const describe = ({ text, command, shell }: Warning, n: number): Block => {
@@ -161,7 +158,6 @@ function describeHandlers({ handlers, at }: InternalStatus): Block {
 }
 
 function verdictOf({ concerns, notes, handlers, planned = [], unchecked }: InternalStatus): string {
-  if (notes.some(isDanger)) return 'A handler cannot commit, so its calls may have been repeated.'
   if (concerns.length > 0) return `${pluralize(concerns.length, 'problem needs', 'problems need')} attention.`
   if (handlers.length > 0 || planned.some(({ failed, putOff }) => failed ?? putOff))
     return 'Events are retrying or waiting. None is overdue yet.'

@@ -42,7 +42,10 @@ export function describeReplay(
     dangers: [
       notices,
       ...unsaid.filter(isWithEventsAdvice),
-      plan !== undefined && !missing && force && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
+      plan !== undefined &&
+        !missing &&
+        force &&
+        `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
       plan !== undefined &&
         !missing &&
         request.withEvents &&

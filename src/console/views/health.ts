@@ -1,13 +1,12 @@
 import { pluralize } from '../../ops/format.ts'
-import { type Concern, type Notice, noticeText } from '../../ops/notice.ts'
+import { type Concern, noticeText } from '../../ops/notice.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
 import { correctFailingSince } from '../../ops/status/failing-since.ts'
-import { isDanger, isWarning } from '../../ops/status/severity.ts'
+import { isWarning } from '../../ops/status/severity.ts'
 import { readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveriesText } from '../../ops/verify/format-findings.ts'
 import type { ApiResponses, DevTools } from './api.ts'
-import type { RootCause } from './banner-line.ts'
 import { countPausedEvents } from './paused-events.ts'
 import { findRootCauses } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
@@ -38,15 +37,10 @@ export async function readHealth(
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
   // message's plain text.
-  const named = status.notes
-    .filter((note) => !note.isGuess && !isDanger(note))
-    .map((note) => noticeText(note, systemFlags))
+  const named = status.notes.filter((note) => !note.isGuess).map((note) => noticeText(note, systemFlags))
 
   if (dev === undefined) {
-    const causes = [
-      ...status.notes.filter(isDanger).map(asCause),
-      ...findRootCauses({ ...status, handlers }, system.consumers),
-    ]
+    const causes = findRootCauses({ ...status, handlers }, system.consumers)
     const failedStarts = read.concerns.flatMap(({ consumer, text, shell }) =>
       consumer && shell ? { consumer, text, shell } : [],
     )
@@ -72,12 +66,9 @@ export async function readHealth(
 
   // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
-  const causes = [
-    ...(status.notes.some(isDanger) ? [DENIED_UNDER_DEV] : []),
-    ...findRootCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
-      'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
-    ),
-  ]
+  const causes = findRootCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
+    'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
+  )
 
   return {
     ...toPublicStatus({ ...status, concerns }),
@@ -88,18 +79,4 @@ export async function readHealth(
     hasWarnings: notes.length > 0 || planned.some(isWarning),
     unchecked: [],
   }
-}
-
-const DENIED_UNDER_DEV: RootCause = {
-  mood: 'bad',
-  text: 'A handler has run, but could not commit. Each retry repeats its external calls, and uses up no attempt.',
-  details: [],
-  next: {
-    advice:
-      'If its table is missing, start dev with --table name=key. If its client has its own endpoint, set DYNAMODB_ENDPOINT to it.',
-  },
-}
-
-function asCause({ text, command }: Notice): RootCause {
-  return { mood: 'bad', text, details: [], next: command === undefined ? { screen: '/retries' } : { command } }
 }

@@ -1,12 +1,13 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { dynamoReason, isKeyReason, UNUSABLE_KEY } from '../../aws/unusable-key.ts'
-import { type ErrorDetails, OutboxError, propertyOf } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/members.ts'
+import { type ErrorDetails, OutboxError } from '../../base/errors.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'
 import type { CommitOutcome, CommitResult } from '../../transaction/commit.ts'
 import { gotNoResponse, wasRefused } from '../../transaction/failures/classify-error.ts'
+import { deniedAction, isDenial, namedTable } from '../../transaction/failures/explain-refusal.ts'
 import type { ClientWrite } from '../../transaction/item-forms.ts'
 
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
@@ -70,9 +71,16 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
     case 'unavailable': {
       const { reason, cause } = outcome
       const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
+      const details = errorDetailsOf(reason, cause, items)
+      if (isDenial(reason)) {
+        const facts = [reason, deniedAction(cause), details.table && `table ${details.table}`].filter(isText)
+        const message = `DynamoDB refused the commit (${facts.join(', ')}). Nothing was written.${adviceOn(reason)}`
+        return new OutboxError(code, message, { details, cause })
+      }
+
       const what = gotNoResponse(reason) ? 'did not answer a request for' : 'refused'
       const message = `DynamoDB ${what} the commit (${reason}). Nothing was written. The event is retried later.${adviceOn(reason)}`
-      return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
+      return new OutboxError(code, message, { details, cause })
     }
     default: {
       const cause = 'cause' in outcome ? outcome.cause : undefined
@@ -97,8 +105,6 @@ function adviceOn(reason: string): string {
  * name no table. In that case, the details list every table in the handler's items.
  */
 function errorDetailsOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
-  const message = propertyOf(cause, 'message')
-  const [, named] = (typeof message === 'string' && /:table\/([\w.-]+)/.exec(message)) || []
   const tables = new Set(items.flatMap((item) => Object.values(item).map((action) => action?.TableName)))
-  return { reason, ...omitUndefined({ table: named ?? ([...tables].join(', ') || undefined) }) }
+  return { reason, ...omitUndefined({ table: namedTable(cause) ?? ([...tables].join(', ') || undefined) }) }
 }

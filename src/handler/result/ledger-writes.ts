@@ -5,7 +5,6 @@ import { omitUndefined } from '../../base/members.ts'
 import { WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import type { Claim, ExhaustedRow } from '../../ledger/claim/decide-claim.ts'
-import { deniedCommitOf } from '../../ledger/format/denied-commit.ts'
 import type { LedgerKey } from '../../ledger/format/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { ClaimOutcome, LedgerWriteOutcome } from '../../ledger/ledger.ts'
@@ -36,10 +35,7 @@ export async function retryUntilDeadline<Outcome extends { readonly status: stri
   }
 }
 
-/**
- * Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. The reason of
- * an earlier denied commit stays, because it tells the operator whose calls were repeated.
- */
+/** Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. */
 export async function releaseUnusedClaim(
   dependencies: AttemptDependencies,
   { time }: Task,
@@ -54,7 +50,7 @@ function releaseOnce(
   claim: Claim,
   reason: string,
 ): Promise<LedgerWriteOutcome> {
-  return ledger.release(claim, { due: clock.now(), reason: deniedCommitOf(claim.row) ?? reason })
+  return ledger.release(claim, { due: clock.now(), reason })
 }
 
 /**

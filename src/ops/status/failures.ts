@@ -1,5 +1,4 @@
 import { omitUndefined } from '../../base/members.ts'
-import { type UnfinishedRun, withDeniedCommit } from '../denied-commits.ts'
 import { failureKind } from '../failure-kind.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
@@ -71,7 +70,6 @@ export async function readFailures(
   Failures & {
     readonly isDelayExpected: IsDelayExpected
     readonly waitingOf: GetWaitingEvents
-    readonly denied: readonly UnfinishedRun[]
     readonly lastLetterAt: number
   }
 > {
@@ -98,12 +96,8 @@ export async function readFailures(
 
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
-  const inBacklogs = open
-    .flatMap((one) => [...one.planned.values()].flat())
-    .map(({ entry, row, error }) => ({ handler: entry.name, reason: error ?? row.failure ?? '' }))
 
   return {
-    denied: withDeniedCommit(system, [...lists.flat(), ...inBacklogs]),
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
     holds: heldGroups(letters),

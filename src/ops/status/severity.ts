@@ -27,11 +27,6 @@ export function worstFirst(concerns: readonly InternalConcern[]): readonly Inter
   return concerns.toSorted((a, b) => rank(a) - rank(b))
 }
 
-/** Whether a note warns of repeated effects, and so comes before every problem. */
-export function isDanger({ kind }: Notice): boolean {
-  return kind === 'denied-commit'
-}
-
 /** Whether a note may need the operator to act, so that "Nothing needs attention" would contradict it. */
 export function isWarning({ kind, isGuess }: Notice): boolean {
   return !isGuess && kind !== 'planned' && kind !== 'shared-limit'

@@ -67,6 +67,17 @@ export function deniedAction(error: unknown): string | undefined {
   return typeof message === 'string' ? /\bperform: ((?:dynamodb|kms):\w{1,64})\b/.exec(message)?.[1] : undefined
 }
 
+/** The table that an error of AWS names. Most name none. */
+export function namedTable(error: unknown): string | undefined {
+  const message = propertyOf(error, 'message')
+  return typeof message === 'string' ? /:table\/([\w.-]+)/.exec(message)?.[1] : undefined
+}
+
+/** Whether a request fails for this reason until someone adds a permission or a table, or enables a KMS key. */
+export function isDenial(reason: string): boolean {
+  return /^(AccessDenied|ResourceNotFound)/.test(reason) || isKeyReason(reason)
+}
+
 const CHECK = 'dynamodb:ConditionCheckItem'
 
 function explainDenial(error: unknown, checksNumber = false): string {

@@ -207,9 +207,14 @@ it('replays the skipped events of one transaction in order, although `xargs` spl
 it('replays the source to a read model that did nothing, so that its newer items stay', async () => {
   const items: Record<string, unknown> = {}
   let isBad = true
-  const view = on('order.paid', 'view', (event) => {
-    if (!isBad) items[orderOf(event).orderId] = orderOf(event).cents
-  }, { replayable: true })
+  const view = on(
+    'order.paid',
+    'view',
+    (event) => {
+      if (!isBad) items[orderOf(event).orderId] = orderOf(event).cents
+    },
+    { replayable: true },
+  )
   const incident = await openIncident({ shop: { handlers: [view] } })
   for (const order of ['changed', 'unchanged']) await incident.paid(order, { group: order, cents: 1 })
   await incident.run()

@@ -1,12 +1,9 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { CreateTableCommand } from '@aws-sdk/client-dynamodb'
 import { SNSClient } from '@aws-sdk/client-sns'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createSnsPublisher } from '../../../src/destination/publishers/sns-publisher.ts'
-import type { RetryList } from '../../../src/ops/index.ts'
+import type { DeadLetters } from '../../../src/ops/index.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { MINUTE } from '../../support/durations.ts'
@@ -17,7 +14,7 @@ import { createProvider } from './provider.ts'
 
 const NAMES = { 'shop/send-confirmation': 'shop/charge' }
 
-it('after a denied commit, `status` warns of repeated calls, and the saved list says whom to refund', async () => {
+it('a denied commit ends in dead letters that name its table, and a redrive finishes them', async () => {
   const charges: unknown[] = []
   const charge = on('order.placed', 'charge', async ({ id, key }, { commit }) => {
     charges.push(key)
@@ -36,29 +33,15 @@ it('after a denied commit, `status` warns of repeated calls, and the saved list 
   const keys = upTo(9).map((n) => `order/${n}`)
   for (const key of keys) await drill.write({ key, group: key })
   await drill.run(20 * MINUTE)
-  expect(charges.length).toBeGreaterThan(2 * keys.length)
+  expect(charges).toHaveLength(8 * keys.length)
 
-  const danger = /! shop\/charge has run for 9 events, but could not commit.* save the list/
-  const { words } = await (await drill.read('operate/runbook.md#oldestmessage'))('status', 1)
-  expect(words).toMatch(/^A handler cannot commit.* Next: dynamodb-outbox pause shop\/charge/)
-  expect(words).toMatch(danger)
-  const service = await drill.read('operate/runbook.md#a-service-is-down', NAMES)
-  expect((await service('list')).words).toMatch(danger)
-  await service('pause')
-  charges.length = 0
-  drill.skip(MINUTE)
-  await drill.run(20 * MINUTE)
-  expect(charges).toEqual([])
-
-  const folder = await mkdtemp(join(tmpdir(), 'drill-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
-  const file = join(folder, 'saved.json')
-  await (await drill.read('operate/runbook.md#a-commit-is-denied', { ...NAMES, 'denied.json': file }))('list')
-  const { items }: RetryList = JSON.parse(await readFile(file, 'utf8'))
-  expect(items.map(({ key }) => key).sort()).toEqual(keys)
-  await drill.type(`discard ${items[0]?.id} --handler shop/charge --retrying --reason charged --yes`)
+  const page = await drill.read('operate/runbook.md#a-commit-is-denied', NAMES)
+  expect((await page('dead-letters')).words).toContain('refused the commit (AccessDeniedException, table payments)')
+  const { items }: DeadLetters = await drill.json('dead-letters')
+  await drill.type(`discard ${items[0]?.id} --handler shop/charge --reason charged --yes`)
   dynamo.middlewareStack.remove('deny')
-  await service('resume')
+  charges.length = 0
+  await drill.type('redrive --handler shop/charge --yes')
   await drill.run(15 * MINUTE)
   expect(charges.sort()).toEqual(keys.filter((key) => key !== items[0]?.key))
   await drill.type('status')

@@ -144,7 +144,10 @@ it.each(['plain', '-a', '--yes', '-a --yes', "a -- 'b'"])(
 
     const stop = new AbortController()
     const stopped = { signal: stop.signal, onSent: () => stop.abort() }
-    await replay({ ...shop.system, clock: shop.clock }, { force: true, events, handlers: ['shop/pay'], by: 'ann', ...stopped })
+    await replay(
+      { ...shop.system, clock: shop.clock },
+      { force: true, events, handlers: ['shop/pay'], by: 'ann', ...stopped },
+    )
     await shop.run()
     expect(runs).toEqual(['first', key, 'first'])
 
@@ -175,7 +178,14 @@ it('`replay` warns how many already handled events will run again', async () => 
   await shop.relayPending()
   shop.queue.purge()
   const type = async (...flags: string[]) => {
-    const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', '--force', ...flags, ...shop.where])
+    const { out, err } = await runCommand([
+      'replay',
+      '--source=shop',
+      '--handler=shop/pay',
+      '--force',
+      ...flags,
+      ...shop.where,
+    ])
     return { out: out.replace(/\s+/g, ' '), err: err.replace(/\s+/g, ' ') }
   }
   const warning = /1 finished event may commit again\. A handler that is not idempotent.* applies its change twice/

@@ -63,7 +63,10 @@ describe('repeatable filter flags such as --type and --group', () => {
 
   it('`replay` recognizes a finished replay that was started from code with the same filters', async () => {
     const { system, clock, json } = await openShop()
-    await replay({ ...system, clock }, { force: true, source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
+    await replay(
+      { ...system, clock },
+      { force: true, source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' },
+    )
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 

@@ -43,11 +43,7 @@ const MISTAKES = [
     'Import createConsumer, on and permanentError',
   ],
   ['an event type is misspelled', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
-  [
-    'a table is missing',
-    consumer(SAVE),
-    '(table shipments), after the handler has run\nA table is missing. Start this command with --table',
-  ],
+  ['a table is missing', consumer(SAVE), '\nA table is missing. Start this command with --table'],
   [
     'the ledger has the name of a deployed table',
     consumer(FAIL)

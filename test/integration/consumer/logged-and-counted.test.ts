@@ -63,10 +63,10 @@ describe("the consumer's metrics and logs", () => {
     [
       "the cause and the table name of a handler's transient error",
       throwing(
-        new OutboxError('UNAVAILABLE', 'later', { details: { reason: 'AccessDeniedException', table: 'orders' } }),
+        new OutboxError('UNAVAILABLE', 'later', { details: { reason: 'InternalServerError', table: 'orders' } }),
       ),
       { deferred: 1 },
-      [waits('AccessDeniedException', 'orders')],
+      [waits('InternalServerError', 'orders')],
     ],
     [
       "the code of a handler's transient error if the cause is unknown",

@@ -65,7 +65,7 @@ describe('ctx.commit', () => {
       'UNAVAILABLE if DynamoDB denies access',
       { status: 'unavailable', reason: 'AccessDeniedException', advice: '', cause },
       'UNAVAILABLE',
-      'DynamoDB refused the commit (AccessDeniedException). Nothing was written. The event is retried later.',
+      'DynamoDB refused the commit (AccessDeniedException). Nothing was written.',
       { reason: 'AccessDeniedException' },
     ],
     [
@@ -100,7 +100,7 @@ describe('ctx.commit', () => {
     async () => {
       const script: CommitOutcome[] = [
         { status: 'busy', reason: 'TransactionConflict', cause },
-        { status: 'unavailable', reason: 'AccessDeniedException', advice: '', cause },
+        { status: 'unavailable', reason: 'InternalServerError', advice: '', cause },
         { status: 'unknown', advice: '', cause },
         { status: 'guard-failed', index: 0, item: { token: 'another', status: 'alone' } },
       ]
@@ -134,9 +134,7 @@ describe('ctx.commit', () => {
       const kit = await given(({ commit }) => commit([Put('orders'), Put('stock')]), { ...outcome, cause })
       await kit.invoke()
       expect(kit.lines).toMatchObject([{ level: 'warn', fields: { reason: 'AccessDeniedException', table } }])
-      expect(kit.row()?.failure).toBe(
-        `waits because of AccessDeniedException (table ${table}), after the handler has run`,
-      )
+      expect(kit.row()?.failure).toContain(`table ${table}). Nothing was written.`)
     }
   })
 

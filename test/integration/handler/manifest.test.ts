@@ -67,7 +67,9 @@ describe("a consumer's handler list in the ledger", () => {
     const old = await deliver()
     const { version } = old('a') ?? {}
     deployed.handlers = [handler('a'), handler('new')]
-    await operate((system) => replay(system, { force: true, source: 'shop', group: 'g', handlers: ['c/a', 'c/new'], by: 'me' }))
+    await operate((system) =>
+      replay(system, { force: true, source: 'shop', group: 'g', handlers: ['c/a', 'c/new'], by: 'me' }),
+    )
     await pass(MINUTE)
     expect([old('a'), old('new')].map((row) => [row?.runs, row?.version])).toEqual([
       [2, version],

@@ -2,8 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { explainError } from '../../../src/cli/explain-error.ts'
 import type { HandlerContext } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { isDeniedCommit } from '../../../src/ledger/format/denied-commit.ts'
-import { listRetries } from '../../../src/ops/index.ts'
+import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { HOUR } from '../../support/durations.ts'
 import { awsError, networkError } from '../../support/faults/faults.ts'
@@ -73,35 +72,32 @@ describe.each([
     expect(await outbox.transact({ events: [EVENT] })).toMatchObject({ events: [{ inserted: true }] })
   })
 
-  it.each(['ctx.commit', 'transact'])("a consumer uses up no attempt if a handler's `%s` fails", async (call) => {
+  it.each(['ctx.commit', 'transact'])("a consumer uses up an attempt if a handler's `%s` fails", async (call) => {
     const { shop, wire, outbox } = openProducer()
     const writes = { events: [{ ...EVENT, source: 'other', type: 'order.noted' }] }
     shop.deploy({ ignore: ['order.noted'] })
-    shop.handle = ({ ctx }) => (call === 'transact' ? outbox.transact(writes) : ctx.commit([]))
-    const enable = (call === 'transact' ? wire : shop.consumer).always(COMMITS, fault)
+    shop.handle = ({ ctx }) => (call === 'transact' ? outbox.transact(writes) : ctx.commit([], writes))
+    const enable = (call === 'transact' ? wire : shop.consumer).always(asks('TransactWriteItems', 'order.noted'), fault)
     await shop.order(['a'], 'g')
     await shop.run(HOUR)
 
-    expect(await shop.listed()).toEqual([])
-    expect(shop.logs).toContainEqual(expect.objectContaining({ reason, hint: expect.stringContaining('repeats') }))
-    const { items } = await listRetries(shop.direct)
-    expect(items.map((one) => isDeniedCommit(one.reason) && one.reason?.includes(reason))).toEqual([true])
+    expect(shop.logs).toContainEqual(expect.objectContaining({ message: 'handler failed', reason }))
+    expect((await listDeadLetters(shop.direct)).items).toMatchObject([{ reason: expect.stringContaining(reason) }])
 
     enable()
+    await redrive(shop.direct, { select: { all: true }, by: 'ann' })
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay a'])
   })
 
-  it('a worker uses up no attempt', async () => {
+  it('a worker uses up an attempt', async () => {
     const kit = openWiredWorkers()
-    const enable = kit.wire.always(COMMITS, fault)
+    kit.wire.always(COMMITS, fault)
     await kit.write(EVENT)
     const worker = kit.start([kit.handler('pay', (_event, ctx) => ctx.commit([]), { maxAttempts: 1 })])
     await kit.until(() => kit.runs.length > 2 || kit.isDead('a'))
-    enable()
-    await kit.drain()
     await worker.stop()
-    expect([kit.isDead('a'), kit.counts.get('handled')]).toEqual([false, 1])
+    expect([kit.runs.length, kit.row('a')?.['failure']?.S]).toEqual([1, expect.stringContaining(reason)])
   })
 
   it('`ctx.commit` names the key, also after a try without an answer', async () => {

@@ -152,7 +152,15 @@ describe('the fan-in finishes once, after the last mail', () => {
     const { aws, start, pass, finished, refused } = await openCampaign(2)
     const replayEach = async () => {
       for (const name of HANDLERS) {
-        const options = { force: true, source: 'mail', handlers: [name], withEvents, again: true, onEstimate: () => true, ...ANN }
+        const options = {
+          force: true,
+          source: 'mail',
+          handlers: [name],
+          withEvents,
+          again: true,
+          onEstimate: () => true,
+          ...ANN,
+        }
         expect((await replay(aws.system(), options)).replayed).toBeGreaterThan(0)
         await pass(2 * MINUTE)
       }

@@ -452,7 +452,7 @@ describe('a correct handler', () => {
     expect(await items()).toEqual([{ pk: 'total', n: 2 }])
 
     await replay(aws.system(), {
-force: true,
+      force: true,
       source: 'shop',
       group: 'g',
       from: 0,

@@ -66,9 +66,9 @@ it('the operations treat a row of another Region as their own', async () => {
   await redrive(system, { select: { all: true }, by })
   await aws.idle()
   expect(await verify(system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true, checked: 1 })
-  expect(await replay(system, { force: true, events: [ref], handlers: ['shipping/ship'], again: true, by })).not.toHaveProperty(
-    'warnings',
-  )
+  expect(
+    await replay(system, { force: true, events: [ref], handlers: ['shipping/ship'], again: true, by }),
+  ).not.toHaveProperty('warnings')
   await aws.idle()
   expect(shop.shipped).toEqual(['o-1', 'o-1'])
   await forget(system, ref, { by })

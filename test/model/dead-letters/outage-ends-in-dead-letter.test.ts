@@ -11,8 +11,7 @@ const receipt = (key = '') => ({ Put: { TableName: 'outbox', Item: { pk: { S: `r
 describe.each([
   ['is down', refused()],
   ['throttles', refused('ThrottlingException')],
-  ['denies access', refused('AccessDeniedException')],
-  ['cannot find the table', refused('ResourceNotFoundException')],
+  ['rejects expired credentials', refused('ExpiredTokenException')],
   ['reports transaction conflicts', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
   ['does not respond', (_: unknown, request: never) => unanswered(async () => {}, request)],
 ])('when `ctx.commit` fails because DynamoDB %s,', (_, fault) => {

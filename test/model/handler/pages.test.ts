@@ -363,7 +363,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {
-force: true,
+        force: true,
         source: 'shop',
         type: 't',
         consumer: 'c',

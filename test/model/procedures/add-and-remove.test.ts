@@ -87,7 +87,12 @@ describe.each(SEEDS)('seed %i', (seed) => {
     const shop = openShop(seed)
     shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'index', 'count']
     await shop.start()
-    await shop.deploy(adding(shop, ...['index', 'count'].map((name) => shop.app.handler('order.placed', name, { replayable: name === 'index' }))))
+    await shop.deploy(
+      adding(
+        shop,
+        ...['index', 'count'].map((name) => shop.app.handler('order.placed', name, { replayable: name === 'index' })),
+      ),
+    )
     for (const flags of ['shop/index', 'shop/count --missing']) {
       const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': `${flags} --yes` })
       page.says('If it leaves out pending events, run it again')

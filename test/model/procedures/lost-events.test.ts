@@ -58,7 +58,9 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     page.says('name exactly the handlers that write the item')
     const [printed = ''] = /replay .*--group own.*/.exec(out.replaceAll('\\\n', '')) ?? []
     expect((await shop.type(`${printed} --yes`, 2)).words).toContain('not declared `replayable: true`')
-    await shop.type(`${handler ? printed.replace(/--handler .*(?= --from)/, `--handler ${handler}`) : printed} --force --yes`)
+    await shop.type(
+      `${handler ? printed.replace(/--handler .*(?= --from)/, `--handler ${handler}`) : printed} --force --yes`,
+    )
     const { twice = [] } = await shop.redriveAndFinish()
     expect(twice.toSorted()).toEqual([...charges, 'confirm lost', 'confirm next'])
   })

@@ -60,7 +60,8 @@ it.each([
 ])('an invoice that two handlers write %s', async (_, handlers, expected) => {
   const shop = openShop(SEED)
   const states: string[] = []
-  const setting = (type: string, name: string) => on(type, name, ({ data }) => void states.push((data as Order).name), { replayable: true })
+  const setting = (type: string, name: string) =>
+    on(type, name, ({ data }) => void states.push((data as Order).name), { replayable: true })
   await release(shop, setting('invoice.created', 'create'), setting('invoice.paid', 'settle'))
   await publish(shop, 'invoice.created', 'open')
   await publish(shop, 'invoice.paid', 'paid')

@@ -20,7 +20,10 @@ function open(...handlers: Handler[]) {
         return system.dynamo.send(command as never)
       }
       const dynamo = { ...system.dynamo, send } as never
-      return replay({ ...system, dynamo }, { force: true, source: 'shop', by: 'me', onEstimate: () => true, ...options })
+      return replay(
+        { ...system, dynamo },
+        { force: true, source: 'shop', by: 'me', onEstimate: () => true, ...options },
+      )
     })
     await site.pass(MINUTE)
     return summary

@@ -40,9 +40,16 @@ async function type(system: OutboxSystem, line: string): Promise<{ text: string;
   const { source = '', group = '', handler: handlers = [], from = '1970', again = false, yes = false } = values
   const who = { by: 'ann', reason: values.reason ?? 'advice' }
   if (positionals[0] === 'replay') {
-    await replay(system, { force: true, source, group, handlers, from: Date.parse(from), again, dryRun: !yes, ...who }).catch(
-      (error) => expect(String(error)).toContain('so a replay would run old events after newer ones'),
-    )
+    await replay(system, {
+      force: true,
+      source,
+      group,
+      handlers,
+      from: Date.parse(from),
+      again,
+      dryRun: !yes,
+      ...who,
+    }).catch((error) => expect(String(error)).toContain('so a replay would run old events after newer ones'))
     return { text: '' }
   }
   const afterSeconds = Number(values['after-seconds'] ?? 21_600)

@@ -74,9 +74,14 @@ async function take(world: World, step: Step): Promise<unknown> {
           outcome === 'done' && record.get(id)?.outcomes.set(handler.slice('c/'.length), 'discarded'),
       })
     case 'backfill':
-      return replay(system, { force: true, source: 'shop', handlers: [`c/${step.handler}`], again: true, ...AGREE, ...WHO }).catch(
-        (error) => expect(String(error)).toContain('so a replay would run old events after newer ones'),
-      )
+      return replay(system, {
+        force: true,
+        source: 'shop',
+        handlers: [`c/${step.handler}`],
+        again: true,
+        ...AGREE,
+        ...WHO,
+      }).catch((error) => expect(String(error)).toContain('so a replay would run old events after newer ones'))
     case 'verify':
       await runFor(world, 7)
       return checkNoFalseReport(world, await verify(system, AGREE), await lettersOf(world))

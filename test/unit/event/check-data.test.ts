@@ -60,15 +60,15 @@ describe('a class instance in the payload', () => {
   }
 
   class Token {
-    // biome-ignore lint/correctness/noUnusedPrivateClassMembers: nothing but the declaration shows this field
     readonly #text = 'SECRET'
+    static textOf = (token: Token): string => token.#text
   }
 
   it.each([
     ['behind a getter', new Weight()],
     ['behind a method', new Money()],
     ['that it inherits', new (class extends Weight {})()],
-    ['that nothing reads', new Token()],
+    ['that only its class reads', new Token()],
   ])('is rejected if it has only private fields %s', async (_, value) => {
     for (const way of WAYS) {
       const refusal = { code: 'INVALID_EVENT', message: expect.stringMatching(/only private fields.*toJSON/) }

@@ -39,7 +39,11 @@ async function openShop() {
   vi.spyOn(systemClock, 'now').mockImplementation(clock.now)
 
   const type = async (line: string) => {
-    const printed = await runCommand([...line.split(' '), ...(line.startsWith('replay') ? ['--force'] : []), ...world.where])
+    const printed = await runCommand([
+      ...line.split(' '),
+      ...(line.startsWith('replay') ? ['--force'] : []),
+      ...world.where,
+    ])
     // The engine's clock does not skip with ours.
     const ran = { ...printed, err: printed.err.replace(/! The clock of this machine.*?wrong\.\n/s, '') }
     return {

@@ -1,5 +1,5 @@
 import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
@@ -237,7 +237,10 @@ it.each([[['--source', 'shop']], [['--source', 'shop', '--scan']], [['shop', '1'
     const { out } = await runCommand(line)
     expect(out).toContain('This replay would be refused')
     expect(out).not.toContain('--yes')
-    expect(await runCommand([...line, '--yes'])).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--force') })
+    expect(await runCommand([...line, '--yes'])).toMatchObject({
+      code: EXIT.refused,
+      err: expect.stringContaining('--force'),
+    })
   },
 )
 

@@ -12,7 +12,9 @@ const REFUSAL = { code: 'INVALID_USE', message: expect.stringMatching(/c\/pay is
 async function openShop(...declarations: readonly Parameters<typeof on>[3][]) {
   const runs: unknown[] = []
   const types = ['order.placed', 'order.changed']
-  const handlers = declarations.map((options, n) => on(types[n] ?? '', 'pay', ({ key }) => void runs.push(key), options))
+  const handlers = declarations.map((options, n) =>
+    on(types[n] ?? '', 'pay', ({ key }) => void runs.push(key), options),
+  )
   const shop = openWiredShop({ handlers })
   const ids = await shop.order([1, 2], 'g')
   runs.length = 0
@@ -55,13 +57,12 @@ it.each([[{ replayable: true }], [{ eventsAgain: true }]])('a handler with %j ne
   expect(await rerun({ force: true })).toEqual([])
 })
 
-it.each([
-  [[{ eventsAgain: true, replayable: false }]],
-  [[{ eventsAgain: false }]],
-  [[{ replayable: true }, {}]],
-])('a replay to a name whose handlers have %j is refused', async (declarations) => {
-  await expect((await openShop(...declarations)).rerun({})).rejects.toMatchObject(REFUSAL)
-})
+it.each([[[{ eventsAgain: true, replayable: false }]], [[{ eventsAgain: false }]], [[{ replayable: true }, {}]]])(
+  'a replay to a name whose handlers have %j is refused',
+  async (declarations) => {
+    await expect((await openShop(...declarations)).rerun({})).rejects.toMatchObject(REFUSAL)
+  },
+)
 
 it("the deployment's declaration overrides that of the version that ran last", async () => {
   const deployed = (system: Awaited<ReturnType<typeof openShop>>['shop']['system'], replayable: string[]) => ({

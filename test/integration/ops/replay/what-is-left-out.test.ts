@@ -45,7 +45,14 @@ async function openShop(...keys: readonly string[]) {
     const { pk, sk } = rows.find((row) => row['id']?.S === ids[key] && row['body']) ?? expect.fail()
     return { TableName: system.outboxTable, Key: { pk, sk } as never }
   }
-  const request = { force: true, source: 'shop', handlers: ['shop/view'], by: 'ann', again: true, onEstimate: () => true }
+  const request = {
+    force: true,
+    source: 'shop',
+    handlers: ['shop/view'],
+    by: 'ann',
+    again: true,
+    onEstimate: () => true,
+  }
   const start = (options: Partial<ReplayOptions> = {}, dynamo = system.dynamo) => {
     world.skip(1000)
     return replay({ ...system, dynamo, clock: world.clock }, { ...request, ...options })

@@ -130,13 +130,13 @@ describe('when a rate-limited handler postpones events,', () => {
     expect(shop.inTables('HTTP 503')).toEqual([])
   })
 
-  test('`status`, `list` and `show` name an AccessDenied error from `ctx.commit` as the cause', async () => {
+  test('`status`, `list` and `show` name a rejected credential in `ctx.commit` as the cause', async () => {
     const shop = limited(1, 5)
-    shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('AccessDeniedException'))
+    shop.consumer.always(asks('TransactWriteItems', 'payments'), refused('ExpiredTokenException'))
     shop.handle = ({ ctx }) => ctx.commit([{ Put: { TableName: 'payments', Item: { id: { S: 'a' } } } }])
     const [id] = await shop.order(upTo(50))
     await shop.run(1.5 * MINUTE)
-    const reason = expect.stringContaining('AccessDeniedException (table payments)')
+    const reason = expect.stringContaining('ExpiredTokenException (table payments)')
     expect(await concernsOf(shop)).toEqual([reason])
     const { items } = await listRetries(shop.system)
     expect(items.find((one) => one.id === id)).toMatchObject({ reason, attempts: 0, planned: 'turn', putOff: true })

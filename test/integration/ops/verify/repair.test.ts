@@ -36,7 +36,15 @@ it.each([
   const world = await startLossySystem({ shop: { handlers, ...reading } })
   await world.deliver({ type: 'lent', group: 'g' })
   const sent: string[] = []
-  const selection = { force: true, source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
+  const selection = {
+    force: true,
+    source: 'shop',
+    group: 'g',
+    handlers: ['shop/take-back'],
+    dryRun: true,
+    ...selected,
+    ...ANN,
+  }
   await replay({ ...world.system, clock: world.clock }, { ...selection, onSent: (one) => void sent.push(one.handler) })
   expect(sent).toEqual(['shop/take-back'])
 })
