@@ -25,7 +25,7 @@ const MADE_BY_USERS = ['NewEvent']
 /**
  * Lists what a program for `before` can notice in the types of `after`: an export, member, parameter or text that is
  * gone, a member that the program must now give, and a value of another kind. Types of other packages are not compared,
- * nor are the names that the reference of `before` leaves out.
+ * nor are the names and the opaque types that the reference of `before` leaves out.
  */
 export function compareTypes(before: Sources, after: Sources): string[] {
   const config = join(mkdtempSync(join(inject('testFiles'), 'types-')), 'tsconfig.json')
@@ -62,8 +62,10 @@ export function compareTypes(before: Sources, after: Sources): string[] {
   }
 }
 
-const isDocumented = (checker: Checker, member: Member): boolean =>
-  !member.getJsDocTags(checker).some(({ name }) => name === 'hidden' || name === 'deprecated')
+const hasTag = (checker: Checker, member: Member, ...tags: string[]): boolean =>
+  member.getJsDocTags(checker).some(({ name }) => tags.includes(name))
+
+const isDocumented = (checker: Checker, member: Member): boolean => !hasTag(checker, member, 'hidden', 'deprecated')
 
 /** Compares lists of types, because a member can have another type in each part of a union. */
 function createComparison(checker: Checker) {
@@ -100,6 +102,7 @@ function createComparison(checker: Checker) {
     if (oldObjects.length === 0 || seen.has(pair)) return
     seen.add(pair)
     const named = [...oldTypes, ...(oldObjects.length === 1 ? oldObjects : [])].map((one) => one.getAliasSymbol())
+    if (named.some((alias) => alias !== undefined && hasTag(checker, alias, 'opaque'))) return
     const name = named.find((alias) => alias !== undefined && isOurs(alias))?.name ?? place
     compareMembers(name, oldObjects, newObjects, MADE_BY_USERS.includes(name) ? 'user' : maker)
     compareCalls(name, oldObjects, newObjects, maker)
