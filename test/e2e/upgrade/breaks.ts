@@ -4,11 +4,31 @@
  */
 export const BREAKS: Readonly<Record<'types' | 'commands' | 'json' | 'samples' | 'examples', readonly string[]>> = {
   /** Documented names and types, as `compareTypes` words them. */
-  types: [],
+  types: [
+    // Nothing reads it.
+    'Deferral.pollMs is gone',
+    // `pull` is `worker`.
+    'DeliveryKind cannot be "pull"',
+    'ListOptions.state cannot be "pull"',
+    'OutboxOptions.delivery cannot be "pull"',
+    'createOutbox(0).delivery cannot be "pull"',
+    // A route takes no plain destination.
+    'OutboxRoute.to.eventBus is gone',
+    'OutboxRoute.to.name is gone',
+    'OutboxRoute.to.queue is gone',
+    // The third parameter is gone.
+    'SqsDestination(2) cannot be undefined',
+  ],
   /** Commands and flags. */
   commands: [],
   /** Fields of the CLI's `--json` output, and exit codes. */
-  json: [],
+  json: [
+    // `life` is `round`, and `before` was always 0.
+    'forget .planned.handlers[].life: number',
+    'replay .before: number',
+    'replay .life: number',
+    'show .handlers[].life: number',
+  ],
   /** The release's tests of its manual's samples that fail with this version. */
   samples: [],
   /** The tests of the release's examples that fail with this version, and their compiler errors. */

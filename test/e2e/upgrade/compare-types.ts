@@ -102,7 +102,8 @@ function createComparison(checker: Checker) {
     if (oldObjects.length === 0 || seen.has(pair)) return
     seen.add(pair)
     const named = [...oldTypes, ...(oldObjects.length === 1 ? oldObjects : [])].map((one) => one.getAliasSymbol())
-    if (named.some((alias) => alias !== undefined && hasTag(checker, alias, 'opaque'))) return
+    const aliases = [...named, ...[...newTypes, ...newObjects].map((one) => one.getAliasSymbol())]
+    if (aliases.some((alias) => alias !== undefined && hasTag(checker, alias, 'opaque'))) return
     const name = named.find((alias) => alias !== undefined && isOurs(alias))?.name ?? place
     compareMembers(name, oldObjects, newObjects, MADE_BY_USERS.includes(name) ? 'user' : maker)
     compareCalls(name, oldObjects, newObjects, maker)

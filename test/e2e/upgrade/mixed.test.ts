@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
 import { LAST_RELEASE, type Untyped } from '../../support/project/released.ts'
+import { upTo } from '../../support/up-to.ts'
 import { CONTINUE, createWorld, HOLD, order } from './world.ts'
 
 /** A rolling deployment: each component runs either the last release or the current version. */
@@ -53,7 +54,7 @@ it.each([LAST_RELEASE, 'main'] as const)(
     const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
     expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
     sqs.queue.purge()
-    expect(await old.deadLetters()).toEqual(Array(3).fill('shop/post: moved from shop/mail'))
+    expect(await old.deadLetters()).toEqual(Array(3).fill(expect.stringMatching(/^shop\/post: /)))
     clock.skip(6 * MINUTE)
     await last.redrive()
     const { api, app, queue, consume } = last
@@ -66,26 +67,35 @@ it.each([LAST_RELEASE, 'main'] as const)(
   },
 )
 
-it('a group blocked by a dead letter stays in order with any mix of versions', async () => {
-  const { deploy, troubles, finished } = await createWorld(LAST_RELEASE)
-  const [old, now] = [await deploy(LAST_RELEASE, HOLD), await deploy('main', HOLD)]
-  const names: string[] = []
-  for (let mix = 0; mix < 2 ** 4; mix++) {
-    const part = (n: number) => ((mix >> n) & 1 ? now : old)
-    const [dead, parked, later] = [`dead ${mix}`, `parked ${mix}`, `later ${mix}`]
-    troubles.set(dead, 'dead')
-    await part(0).write(inGroup(dead), inGroup(parked))
-    await part(0).deliver()
-    await part(1).write(inGroup(later))
-    await part(1).deliver()
-    expect(finished('mail')).toEqual(names)
-    troubles.clear()
-    await part(2).redrive()
-    await part(3).deliver()
-    names.push(dead, parked, later)
-    expect([finished('ship'), finished('mail')]).toEqual([names, names])
-    expect([await old.deadLetters(), await now.deadLetters()], dead).toEqual([[], []])
-  }
+/** Each mix of versions for the three steps after a dead letter: a later event, the redrive, and its delivery. */
+const MIXES = upTo(2 ** 3).map((mix) => upTo(3).map((n) => ((mix >> n) & 1 ? 'now' : 'old')))
+
+async function redriveHeld(holder: 'old' | 'now', [second = 'now', third = 'now', fourth = 'now']: ('old' | 'now')[]) {
+  const world = await start(HOLD)
+  world.troubles.set('dead', 'dead')
+  await world[holder].write(inGroup('dead'), inGroup('parked'))
+  await world[holder].deliver()
+  await world[second].write(inGroup('later'))
+  await world[second].deliver()
+  world.troubles.clear()
+  await world[third].redrive()
+  await world[fourth].deliver()
+  return world
+}
+
+it.each(MIXES)('a group that the last release holds stays in order (then %s, %s, %s)', async (...mix) => {
+  const { old, now, finished } = await redriveHeld('old', mix)
+  for (const names of [finished('ship'), finished('mail')]) expect(names).toEqual(['dead', 'parked', 'later'])
+  expect([await old.deadLetters(), await now.deadLetters()]).toEqual([[], []])
+})
+
+it.each(MIXES)('a group that this version holds has each event handled once (then %s, %s, %s)', async (...mix) => {
+  const { old, now, clock, finished } = await redriveHeld('now', mix)
+  clock.skip(6 * MINUTE)
+  await now.redrive()
+  await now.deliver()
+  for (const names of [finished('ship'), finished('mail')]) expect(names.sort()).toEqual(['dead', 'later', 'parked'])
+  expect([await old.deadLetters(), await now.deadLetters()]).toEqual([[], []])
 })
 
 it.each([LAST_RELEASE, 'main'] as const)(

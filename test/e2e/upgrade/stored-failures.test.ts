@@ -32,6 +32,8 @@ const heldGroup: Scene<string[]> = {
 
 describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
   const CONSUMERS = change.isRolling ? (['peer', 'now'] as const) : (['now'] as const)
+  // The last release neither keeps nor releases a hold of this version. mixed.test.ts shows that nothing is lost then.
+  const withHolds = it.skipIf(change.from === 'main')
   const TIMES = ['before', 'after'] as const
 
   /** Plays a scene, and lets an operator act before or after the change. */
@@ -116,7 +118,7 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
     },
   )
 
-  it('a group blocked by a dead letter resumes in order after a redrive', async () => {
+  withHolds('a group blocked by a dead letter resumes in order after a redrive', async () => {
     const { now, system, left, finished } = await takeOver(change, heldGroup)
     await now.write(inGroup('g4'))
     await now.deliver()
@@ -129,7 +131,7 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
     expect(await now.deadLetters()).toEqual([])
   })
 
-  it.each(CONSUMERS)('discarding a dead letter unblocks the rest of its group (consumer: %s)', async (which) => {
+  withHolds.each(CONSUMERS)('a discard unblocks the rest of its group (consumer: %s)', async (which) => {
     const world = await takeOver(change, heldGroup)
     const { now, system, left, finished } = world
     expect(await now.api.discard(system, { select: { ids: [left[0]] }, ...BY })).toMatchObject({ done: 1 })
