@@ -66,7 +66,9 @@ it("the CLI's --json output has every field that the last release printed, but f
     const { runCli } = await load(version, 'src/cli/run-cli.ts')
     const [out, err] = [vi.fn(), vi.fn()]
     const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
-    const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
+    // The last release's consumer declares no handler `replayable`.
+    const force = version === 'main' && line.startsWith('replay') ? ['--force'] : []
+    const code = await runCli([...line.split(' '), ...force, '--json', ...flags], io, '0')
     if (code > 1) {
       expect(version, err.mock.calls.join('')).toBe('main')
       return [`exit code ${code}`]

@@ -166,7 +166,14 @@ export async function createWorld(
       write: (...events: object[]) => outbox.transact({ events }),
       deliver: () => sweep().then(() => consume()),
       redrive: (select: object = { all: true }) => api.redrive(system, { select, by: 'test' }),
-      replay: (options: object) => api.replay(system, { by: 'test', onEstimate: () => true, ...options }),
+      /** No handler here is `replayable`, and the releases have no `force`. */
+      replay: (options: object) =>
+        api.replay(system, {
+          by: 'test',
+          onEstimate: () => true,
+          ...(version === 'main' && { force: true }),
+          ...options,
+        }),
       /** As `handler: reason`. */
       deadLetters: async (): Promise<string[]> =>
         (await api.listDeadLetters(system)).items.map(({ handler, reason }: Untyped) => `${handler}: ${reason}`).sort(),
