@@ -12,6 +12,7 @@ import {
   Role,
 } from 'aws-cdk-lib/aws-iam'
 import { Construct, DependencyGroup, type IConstruct } from 'constructs'
+import { sharedWeakMap } from './shared-state.ts'
 
 /** IAM's limits for all inline policies of one identity together, in characters. */
 export const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
@@ -63,8 +64,8 @@ type FilledPolicy = {
   readonly add: (statement: PolicyStatement) => AddToPrincipalPolicyResult
 }
 
-const operators = new WeakMap<IPrincipal, IPrincipal>()
-const usages = new WeakMap<IConstruct, Map<string, Usage>>()
+const operators = sharedWeakMap<IPrincipal, IPrincipal>('operators')
+const usages = sharedWeakMap<IConstruct, Map<string, Usage>>('policy-usages')
 
 /**
  * Wraps the grantee so that grants stay within IAM's policy size limits. Statements go into the inline policy first,

@@ -1,11 +1,12 @@
 import { Stack } from 'aws-cdk-lib'
 import type { IConstruct } from 'constructs'
+import { sharedWeakMap } from './shared-state.ts'
 
 /**
  * Maps each stack to the outbox stacks that it references. The constructs use this map to avoid adding a reference in
  * the opposite direction. That would be a circular dependency, which the CDK only detects later, at synthesis.
  */
-const used = new WeakMap<Stack, Set<Stack>>()
+const used = sharedWeakMap<Stack, Set<Stack>>('used-stacks')
 
 /** Records that the stack containing the construct `user` depends on the stack containing `resource`. */
 export function noteStackDependency(user: IConstruct, resource: IConstruct): void {
@@ -14,7 +15,7 @@ export function noteStackDependency(user: IConstruct, resource: IConstruct): voi
 }
 
 /** Maps each top-level stack to the roles in other stacks that were granted access to one of its resources. */
-const grantees = new WeakMap<Stack, Set<IConstruct>>()
+const grantees = sharedWeakMap<Stack, Set<IConstruct>>('grantees')
 
 /** Like {@link noteStackDependency}, for a role whose default policy is to reference `resource`. */
 export function noteReference(role: IConstruct, resource: IConstruct): void {

@@ -1,15 +1,17 @@
-import { ScopedAws, Stack } from 'aws-cdk-lib'
+import { type IResolvable, ScopedAws, Stack } from 'aws-cdk-lib'
 import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
 import { describeLargeParameter } from '../src/deployment/deployed-sizes.ts'
 import { topLevelStack } from './stacks.ts'
 
+type Content = OutboxParameter | (Omit<ConsumerParameter, 'verifiable'> & { readonly verifiable: IResolvable })
+
 /**
  * Writes the names of a construct's tables, queues and functions to the SSM parameter `/dynamodb-outbox/<stack>/<path
  * in the stack>`, so that the CLI can find them. The parameter is free of charge.
  */
-export function writeSystemParameter(scope: Construct, content: OutboxParameter | ConsumerParameter): IStringParameter {
+export function writeSystemParameter(scope: Construct, content: Content): IStringParameter {
   scope.node.addValidation({ validate: () => checkSize(scope, content) })
   return new StringParameter(scope, 'Parameter', {
     parameterName: systemName(scope),
@@ -37,7 +39,7 @@ export function systemName(scope: Construct): string {
   return `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`
 }
 
-function checkSize(scope: Construct, content: OutboxParameter | ConsumerParameter): string[] {
+function checkSize(scope: Construct, content: Content): string[] {
   const stack = Stack.of(scope)
   const tooLarge = describeLargeParameter(content.kind, stack.resolve(stack.toJsonString(content)))
   return tooLarge === undefined ? [] : [tooLarge]

@@ -57,8 +57,8 @@ export function encryptionKey(template, keyArn) {
 }
 
 /**
- * Runs the generated functions in a VPC. The subnets must reach DynamoDB, SQS and each destination, and SSM with
- * `--verify`. Each setting is a list of ids, or a reference to a list.
+ * Runs the generated functions in a VPC. The subnets must reach DynamoDB, SQS and each destination, and SSM unless
+ * you pass `--no-verify`. Each setting is a list of ids, or a reference to a list.
  */
 export function vpc(template, { subnetIds, securityGroupIds } = {}) {
   if (![subnetIds, securityGroupIds].every((ids) => isReference(ids) || (Array.isArray(ids) && ids[0])))
@@ -91,8 +91,9 @@ export function reservedConcurrency({ Resources }, total) {
 export function keepRelayed({ Resources }, { days } = {}) {
   // The row of a lost event must not expire before the verifier has checked it.
   const least = VERIFIER in Resources ? 4 : 1
+  const cure = least > 1 ? '. For less, run template with --no-verify' : ''
   if (!Number.isInteger(days) || days < least || days > 365)
-    throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365`)
+    throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365${cure}`)
   for (const id of [RELAY, SWEEPER])
     Resources[id].Properties.Environment.Variables.OUTBOX_KEEP_RELAYED_SECONDS = String(days * 86_400)
 }

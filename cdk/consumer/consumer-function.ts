@@ -5,6 +5,7 @@ import { invalidSetting } from '../../src/base/options.ts'
 import { ON_MANAGED_INSTANCES } from '../../src/deployment/declaration.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
 import { warnOfOldRuntime } from '../old-runtime.ts'
+import { sharedWeakMap } from '../shared-state.ts'
 
 /**
  * A Lambda function that is defined in this CDK app, not imported. It is recognized by its `addEnvironment` method,
@@ -98,7 +99,7 @@ type ManagedFunction = {
 }
 
 /** Maps each Lambda function to the table name in its `OUTBOX_TABLE` environment variable. */
-const outboxTables = new WeakMap<IFunction, string>()
+const outboxTables = sharedWeakMap<IFunction, string>('outbox-tables')
 
 /**
  * Returns the table name that the constructs assigned to the function's `OUTBOX_TABLE` variable, or undefined if they

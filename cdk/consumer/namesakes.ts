@@ -4,6 +4,7 @@ import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import type { ConsumerOutline } from '../../src/deployment/declaration.ts'
 import type { RouteSetting } from '../../src/deployment/settings.ts'
+import { sharedWeakMap } from '../shared-state.ts'
 import { topLevelStack } from '../stacks.ts'
 import { warn } from './declared-consumer.ts'
 
@@ -35,7 +36,7 @@ export type Consumer = Construct & {
 type RoutesTo = (consumer: Consumer) => readonly RouteSetting[]
 
 /** The outboxes of each CDK app. */
-const outboxes = new WeakMap<Construct, readonly RoutesTo[]>()
+const outboxes = sharedWeakMap<Construct, readonly RoutesTo[]>('outboxes')
 
 export function registerOutbox({ node: { root } }: Construct, routesTo: RoutesTo): void {
   outboxes.set(root, [...(outboxes.get(root) ?? []), routesTo])

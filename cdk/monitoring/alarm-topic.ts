@@ -4,18 +4,19 @@ import { PolicyStatement, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import type { CfnTopicPolicy, ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct, IConstruct } from 'constructs'
 import { settingOf } from '../rendered-resource.ts'
+import { sharedWeakMap } from '../shared-state.ts'
 
 const CLOUDWATCH = 'cloudwatch.amazonaws.com'
 
 /** The CDK apps in which at least one of this package's alarms notifies an SNS topic. */
-const notifyingApps = new WeakSet<IConstruct>()
+const notifyingApps = sharedWeakMap<IConstruct, true>('notifying-apps')
 
 /**
  * Lets CloudWatch publish alarms to the SNS topic. Adds a warning if the CDK cannot change the topic policy or key
  * policy.
  */
 export function allowAlarms(scope: Construct, topic: ITopic): void {
-  notifyingApps.add(scope.node.root)
+  notifyingApps.set(scope.node.root, true)
   allowKey(scope, topic)
 
   // SNS's default topic policy lets alarms publish, but an explicit policy replaces that default. So never create a

@@ -39,9 +39,9 @@ export type AlarmOptions = {
    */
   readonly topic?: ITopic
   /**
-   * Also creates alarms for likely root causes: Lambda errors, a stopped event source mapping, or a throttled table.
-   * The dashboard shows these metrics either way.
-   * @default - false: an alarm fires only if events are late or become dead letters
+   * Also creates alarms for likely root causes: errors of the relay or sweeper, a stopped event source mapping, or a
+   * throttled table. The dashboard shows these metrics either way.
+   * @default - false: an alarm fires only if events are late, lost or dead, or a consumer keeps crashing
    */
   readonly causes?: boolean
 }

@@ -22,11 +22,11 @@ import { propertyOf } from '../../src/base/errors.ts'
 import { omitUndefined } from '../../src/base/members.ts'
 import { invalidSetting } from '../../src/base/options.ts'
 import { ACTIONS, acknowledgeRule, acknowledgeWildcard } from '../grants.ts'
+import { sharedWeakMap } from '../shared-state.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 /**
- * Settings for the relay and sweeper Lambda functions. All settings except `entry` also apply to the optional function
- * that checks for lost events (`verify: true`).
+ * Settings for the relay and sweeper Lambda functions. All settings except `entry` also apply to the verifier.
  */
 export type FunctionOptions = {
   /**
@@ -48,7 +48,7 @@ export type FunctionOptions = {
   readonly logRetention?: RetentionDays
   /**
    * A VPC for the relay and the sweeper. It needs VPC endpoints for DynamoDB and all destinations, and also for SSM if
-   * you enable `verify`.
+   * you set `verify: true`.
    * @default - no VPC
    */
   readonly vpc?: IVpc
@@ -143,7 +143,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
  * The Lambda functions that still run this package's default prebuilt bundle. Only these can be switched to another
  * bundle by `useAllDestinations`.
  */
-const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
+const plainFunctions = sharedWeakMap<IFunction, BundledFunctionProps['code']>('plain-functions')
 
 /**
  * Switches the relay or sweeper function to the prebuilt bundle that also has the optional destinations.
@@ -166,7 +166,7 @@ export function useAllDestinations(sender: IFunction): void {
 }
 
 /** The code that this package gave to each function with a prebuilt bundle. */
-const prebuiltCode = new WeakMap<IFunction, unknown>()
+const prebuiltCode = sharedWeakMap<IFunction, unknown>('prebuilt-code')
 
 /** Returns a function's `Code` property, which an escape hatch can set or override. */
 function codeOf(sender: IFunction): unknown {

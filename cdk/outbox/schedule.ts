@@ -26,7 +26,9 @@ export function createSchedule(
     }),
     description: roleDescription,
   })
-  role.addToPolicy(new PolicyStatement({ actions: ['lambda:InvokeFunction'], resources: [target.functionArn] }))
+  role.addToPrincipalPolicy(
+    new PolicyStatement({ actions: ['lambda:InvokeFunction'], resources: [target.functionArn] }),
+  )
 
   const schedule = new Schedule(scope, id, {
     description,

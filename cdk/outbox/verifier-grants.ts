@@ -1,11 +1,12 @@
-import { Names, Stack } from 'aws-cdk-lib'
+import { Names, Stack, Stage } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import { type IRole, ManagedPolicy, Policy } from 'aws-cdk-lib/aws-iam'
 import type { Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
-import { isCrossEnvironment } from '../destinations/routes.ts'
+import { markVerifiable } from '../consumer/verifiable.ts'
+import { dependsOn } from '../dependencies.ts'
 import { ACTIONS, grantActions } from '../grants.ts'
 import { INLINE_LIMITS, MANAGED_CHARACTERS, MAX_MANAGED } from '../operator-policies.ts'
 import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
@@ -17,6 +18,7 @@ import { usesStackOf } from '../stacks.ts'
  * - IAM limits the total size of a role's inline policies. Grants that no longer fit go into managed policies.
  * - A consumer is *dependent* if its stack depends on the verifier's. Its grant must then be in its own stack, because
  *   a reference to its table from the verifier's stack would be a circular dependency.
+ *   A consumer that `addConsumer` has put into another stack is dependent too, unless the verifier's stack depends on it.
  *
  *   consumer     the grant fits inline                  it does not fit
  *   dependent    a new inline policy in its own stack   a managed policy in its own stack
@@ -51,9 +53,7 @@ export function createLedgerGrants(
 
 function grantAll(grants: Grants, consumers: readonly OutboxConsumer[]): void {
   const { verifier, granted } = grants
-  // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
-  // of its own account and Region, so it would never find them.
-  const open = consumers.filter((one) => !granted.has(one) && !isCrossEnvironment(one.queue, Stack.of(verifier)))
+  const open = consumers.filter((one) => !granted.has(one) && canRefer(verifier, one))
 
   // IAM also limits the number of a role's managed policies. So dependent consumers get the inline space first: each
   // of their stacks would need its own managed policy, but the other consumers can share one.
@@ -62,9 +62,22 @@ function grantAll(grants: Grants, consumers: readonly OutboxConsumer[]): void {
 
   for (const consumer of [...dependent, ...others]) {
     granted.add(consumer)
-    if (usesStackOf(consumer, verifier)) grantInConsumerStack(grants, consumer)
+    markVerifiable(consumer)
+    if (isDependent(consumer, verifier)) grantInConsumerStack(grants, consumer)
     else grantInVerifierStack(grants, consumer)
   }
+}
+
+/** A grant needs a reference between the two stacks, which the CDK allows only within one stage, account and Region. */
+function canRefer(verifier: LambdaFunction, consumer: OutboxConsumer): boolean {
+  return Stage.of(verifier) === Stage.of(consumer) && Stack.of(verifier).environment === Stack.of(consumer).environment
+}
+
+/** Ask anew for each grant, because an earlier one, also of another verifier, can have tied the two stacks together. */
+function isDependent(consumer: OutboxConsumer, verifier: LambdaFunction): boolean {
+  if (Stack.of(consumer) === Stack.of(verifier)) return false
+  if (usesStackOf(consumer, verifier)) return !dependsOn(verifier, consumer) || dependsOn(consumer, verifier)
+  return dependsOn(consumer, verifier) && !dependsOn(verifier, consumer)
 }
 
 function grantInConsumerStack(grants: Grants, consumer: OutboxConsumer): void {

@@ -26,7 +26,7 @@ export type Verifier = { readonly handler: LambdaFunction; readonly schedule: Sc
 const DESCRIPTION = 'Checks that each event of an outbox has reached its handlers'
 
 /**
- * Creates the verifier, a scheduled Lambda function that checks for lost events (`verify: true`). It can read the
+ * Creates the verifier, a scheduled Lambda function that checks for lost events. It can read the
  * outbox table and the consumers' ledger tables. It can write only the item in the outbox table that stores its result.
  * The `consumers` callback is called at synthesis.
  */

@@ -28,7 +28,7 @@ type Options = Pick<StackProps, 'env'> & {
  * An outbox with one consumer, as a CloudFormation template for deployments without the CDK. The code comes from S3.
  */
 export class TemplateStack extends Stack {
-  constructor(scope: Construct, id: string, { verify = false, propsIn, ...stackProps }: Options = {}) {
+  constructor(scope: Construct, id: string, { verify = true, propsIn, ...stackProps }: Options = {}) {
     super(scope, id, {
       ...stackProps,
       description: 'Transactional outbox with one consumer, made by dynamodb-outbox',
@@ -36,7 +36,11 @@ export class TemplateStack extends Stack {
     })
 
     const topic = new Topic(this, 'Alarms') as ITopic
-    const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic }, verify, ...propsIn?.(this) })
+    const outbox = new TransactionalOutbox(this, 'Outbox', {
+      alarms: { topic },
+      ...(!verify && { verify }),
+      ...propsIn?.(this),
+    })
     const handler = this.createHandler()
     const consumer = outbox.addConsumer('Consumer', { handler, emitsEvents: true })
 

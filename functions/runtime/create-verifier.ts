@@ -4,10 +4,17 @@ import type { Context } from 'aws-lambda'
 import { systemClock } from '../../src/base/clock.ts'
 import { OutboxError } from '../../src/base/errors.ts'
 import { OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
-import { pickOpsFields, queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
+import {
+  pickOpsFields,
+  queuesOf,
+  readDeployedOutboxes,
+  SYSTEMS_PATH,
+  ungrantedQueuesOf,
+} from '../../src/deployment/deployed-names.ts'
 import { RESERVE_SECONDS } from '../../src/deployment/verifier-pace.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
 import { runVerifier, type VerifierReport } from '../../src/ops/verify/verifier.ts'
+import { deniedText } from '../../src/ops/wiring/recipients.ts'
 import { pacedReads } from './paced-reads.ts'
 import { createPowertools } from './powertools.ts'
 import { readSystemParameters } from './system-parameters.ts'
@@ -18,8 +25,8 @@ type VerifierOptions = Pick<OutboxSystem, 'dynamo' | 'sqs' | 'clock'> & {
 }
 
 /**
- * Creates the Lambda handler that checks for lost events, which the CDK prop `verify: true` deploys. It reads the list
- * of consumers from SSM on every run, because other stacks can add consumers at any time.
+ * Creates the Lambda handler that checks for lost events. It reads the list of consumers from SSM on every run,
+ * because other stacks can add consumers at any time.
  */
 export function createVerifier({
   ssm,
@@ -49,7 +56,10 @@ export function createVerifier({
       { until, queueUrls: queuesOf(parameters, outbox) },
     )
 
-    const findings = report.unaccounted + report.unchecked.length
+    // A ledger that nobody has granted would keep the alarm on, which hides real losses. `status` still names it.
+    const ungranted = ungrantedQueuesOf(parameters, outbox)
+    const expected = consumers.filter(({ queueUrl }) => ungranted.includes(queueUrl)).map(deniedText)
+    const findings = report.unaccounted + report.unchecked.filter((what) => !expected.includes(what)).length
     // If the verifier has not completed a check of all events for two days, stop emitting the metric. The
     // `VerifierLate` alarm fires on the missing data.
     if (!report.isLate) telemetry.count('unverified', findings)

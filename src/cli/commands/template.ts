@@ -13,7 +13,7 @@ import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
 import { verbatim } from '../report.ts'
 import type { Template } from '../template/cloudformation.ts'
-import { describeLosses } from '../template/compare-templates.ts'
+import { compareWithPrevious } from '../template/compare-templates.ts'
 import { type DeclaredConsumer, nameConsumers, outputKey, type TemplateConsumer } from '../template/consumer-part.ts'
 import { findParent } from '../template/find-parent.ts'
 import { describeMissingCode, withLocalCode } from '../template/local-code.ts'
@@ -56,7 +56,7 @@ export function templateCommand(io: Io): Command {
   return createCommand<Options>(
     about,
     io,
-    async ({ out, routes: routesFiles, edit, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
+    async ({ out, routes: routesFiles, edit, keep, verify: wanted, ownFunctions = false, yes, json }, sources) => {
       const path = join(out, 'template.json')
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
@@ -65,6 +65,8 @@ export function templateCommand(io: Io): Command {
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
       const routes = templateRoutes(consumers, written)
+      // Without files and routes, the template has its default consumer.
+      const verify = wanted ?? (consumers.length > 0 || written.routes.length === 0)
 
       const { stack: generated, archives } = await render(consumers, written, { verify, ownFunctions })
       const stack = edit === undefined ? generated : await runEdit(edit, generated, io)
@@ -72,8 +74,11 @@ export function templateCommand(io: Io): Command {
       const template = formatTemplate(parent?.uploads ? withLocalCode(stack, Object.keys(archives)) : stack)
       const contents = { 'template.json': template, ...archives }
 
+      const changes = existsSync(path) ? compareWithPrevious(path, JSON.parse(template), routes) : undefined
+      if (changes?.losses.length) throw usageError([...changes.losses, describeRefusal(path)].join('\n'))
+
       const warnings = [
-        ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routes) : []),
+        ...(changes?.warnings ?? []),
         ...patternsInRoutes(written.routes).map(describePattern),
         ...describe(consumers, routes, template),
         // A nested template is always deployed from S3.
@@ -111,7 +116,7 @@ export function templateCommand(io: Io): Command {
       '[file...]',
       'modules that export the options of createConsumer; default: one consumer for all events, or none with --routes',
     )
-    .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
+    .requiredOption('--out <folder>', 'the folder for template.json and the zip files')
     .option('--routes <file>', 'a JSON file with routes to your own queues, topics and event buses', collect)
     .option('--edit <file>', 'an .mjs file whose default export changes the template', collect)
     .option('--own-functions', 'leave out the consumers’ Lambda functions, because your own tool deploys them')
@@ -119,9 +124,14 @@ export function templateCommand(io: Io): Command {
       '--keep <consumer>',
       'give this consumer the queue and ledger of the default consumer, if you first ran template without files',
     )
-    .option('--verify', 'add a function that runs verify once a day, and its alarms')
-    .option('--yes', 'replace an existing template')
+    .option('--verify', 'add the function that runs verify once a day even if the template has no consumer')
+    .option('--no-verify', 'leave out that function and its alarms, so that nothing notices a lost event')
+    .option('--yes', 'replace an existing template, unless the new one loses a table, queue, route or edit')
     .option('--json', JSON_HELP)
+}
+
+function describeRefusal(path: string): string {
+  return `Nothing was written. If you mean this change, or have never deployed the previous template, delete ${path} and run this again.`
 }
 
 async function readAll(files: readonly string[], io: Io): Promise<readonly DeclaredConsumer[]> {

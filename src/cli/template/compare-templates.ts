@@ -9,7 +9,8 @@ import { destinationsIn } from './own-destinations.ts'
 type Resources = Template['Resources']
 
 const STORE = /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/
-const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
+const WITHOUT_VERIFIER =
+  'The new template lacks the verifier and its alarms. To keep them, add --verify, and remove --no-verify.'
 const WITH_FUNCTIONS =
   'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
 const WITHOUT_FUNCTIONS =
@@ -17,18 +18,28 @@ const WITHOUT_FUNCTIONS =
 /** The previous file may be a mistake that was never deployed, and that this run corrects. */
 const IF_DEPLOYED = 'If the previous template is the deployed one'
 const KEEP_CHANGES =
-  'If you still need that, add it with --edit or --routes before you deploy. See "Customize the template" in docs/guides/without-cdk.md.'
+  'If you still need that, add it with --edit or --routes. See "Customize the template" in docs/guides/without-cdk.md.'
+
+type Comparison = {
+  /** Lost or replaced tables and queues, and lost destinations, routes, security settings and edits. */
+  readonly losses: readonly string[]
+  /** Changes that lose no event. */
+  readonly warnings: readonly string[]
+}
 
 /**
- * Compares `template` with the previous template at `path`, and warns about what deploying it would remove. The file's
+ * Compares `template` with the previous template at `path`, and describes what deploying it would remove. The file's
  * formatting does not matter.
  */
-export function describeLosses(path: string, template: Template, routes: readonly RouteFilter[]): readonly string[] {
+export function compareWithPrevious(path: string, template: Template, routes: readonly RouteFilter[]): Comparison {
   const previous = readTemplate(path)
   if (!previous?.Resources)
-    return [
-      `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
-    ]
+    return {
+      losses: [],
+      warnings: [
+        `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
+      ],
+    }
 
   const before = previous.Resources
   const after = template.Resources
@@ -43,16 +54,19 @@ export function describeLosses(path: string, template: Template, routes: readonl
   const changes = [...findLostRoutes(before, routes, inFile), ...settings.map((name) => `your ${name}`)]
   const edit = template.Metadata?.[EDITED_BY] ? undefined : previous.Metadata?.[EDITED_BY]
 
-  return [
+  const losses = [
     ...(edit ? [`The new template lacks the changes of ${edit}. To keep them, add --edit with that file.`] : []),
     ...describeLostStores(before, after),
     ...describeReplacedStores(before, after),
     ...describeLostDestinations(formerDestinations, destinations),
     ...(changes.length > 0 ? [`The new template lacks ${changes.join(', ')}. ${KEEP_CHANGES}`] : []),
+  ]
+  const warnings = [
     ...(loses('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
     ...(hasConsumers && loses(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
     ...(hasConsumers && loses('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
   ]
+  return { losses, warnings }
 }
 
 function readTemplate(path: string): Partial<Template> | null | undefined {
@@ -79,7 +93,7 @@ function describeLostDestinations(
   return [`The new template lacks ${names.join(', ')}. ${IF_DEPLOYED}, this one stops sending events there. ${advice}`]
 }
 
-/** Warns about queues and tables that keep their logical id, but would no longer have the current data. */
+/** Names the queues and tables that keep their logical id, but would no longer have the current data. */
 function describeReplacedStores(before: Resources, after: Resources): readonly string[] {
   return Object.entries(after).flatMap(([id, { Type, Properties }]) => {
     if (!STORE.test(Type) || !before[id]) return []
@@ -97,7 +111,7 @@ function describeReplacedStores(before: Resources, after: Resources): readonly s
 }
 
 /**
- * Warns about queues and tables whose logical id is in the previous template but not in the new one. A mere rename of
+ * Names the queues and tables whose logical id is in the previous template but not in the new one. A mere rename of
  * the id is a loss too, because CloudFormation then creates a new, empty resource.
  */
 function describeLostStores(before: Resources, after: Resources): readonly string[] {

@@ -7,9 +7,10 @@ import type { PolicyDocument } from './repeat-policies.ts'
 
 /**
  * Matches the logical ids of the resources that users deploy themselves with `--own-functions`: the consumer's
- * function, log group, role and event source mapping.
+ * function, log group, role and event source mapping, and the alarm on its errors.
  */
-const LEFT_OUT = /\b(Consumer(Function|Logs|Role|RoleDefaultPolicy)|OutboxConsumerMapping)[0-9A-F]{8}\b/
+const LEFT_OUT =
+  /\b(Consumer(Function|Logs|Role|RoleDefaultPolicy)|OutboxConsumer(Mapping|AlarmsHandlerErrors))[0-9A-F]{8}\b/
 /**
  * The logical id of the consumer's managed policy. The suffix imitates a CDK hash, because the code that copies
  * resources for each consumer only matches ids that end in eight hex digits.

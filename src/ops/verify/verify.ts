@@ -77,7 +77,7 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  * Checks that the events sent to a consumer's queue have reached its handlers, and lists those that have not. If
  * `onEstimate` approves the cost, it scans the outbox table and looks up each event in the ledgers of the consumers it
  * was sent to. It also finds events that were sent again from the ledger, as in a redrive, and never arrived. It cannot
- * inspect queued messages, so a long backlog looks the same as a loss. With `verify: true` on the outbox, the result
+ * inspect queued messages, so a long backlog looks the same as a loss. If the outbox has a verifier, the result
  * includes the lost events that the daily check has recorded, even if their outbox rows have expired.
  *
  * Without `repair` or `accept`, it writes nothing. It is safe to stop at any time, and to run twice concurrently. A

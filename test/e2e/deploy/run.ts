@@ -38,6 +38,7 @@ import { deployWithOpenTofu, deployWithSam, mockPulumi } from './tools.ts'
 import { moveToTopics } from './topics.ts'
 import { deployTwoStacksTwice } from './two-stacks.ts'
 import { upgradeStack } from './upgrade.ts'
+import { upgradeTemplate } from './upgrade-template.ts'
 
 /**
  * `npm run test:deploy`: deploys the app of docs/start/get-started.md and the sample, and uses them. With `--target aws` in the
@@ -223,6 +224,10 @@ async function runSteps(): Promise<void> {
   await step(['upgrade'], 'an upgrade from the last release loses no waiting event and no dead letter', () =>
     upgradeStack(folder),
   )
+  if (emulator !== undefined)
+    await step(['upgrade'], "an upgrade of the last release's template replaces nothing", () =>
+      upgradeTemplate(join(folder, 'upgraded-template')),
+    )
   await step(['doctor', 'operators'], 'doctor finds nothing', findNothing, ['doctor'])
   await step(['doctor'], 'doctor finds changed settings, and fixes them', () => fixDrifts(shop))
   await step(['operators'], 'events that fail for good are dead-lettered', dieAHundredTimes)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Template } from '../../../src/cli/template/cloudformation.ts'
 import { readCommands } from '../../support/project/pages.ts'
@@ -47,7 +47,7 @@ async function deployAndCheck(folder: string): Promise<void> {
   // The emulator does not store the boundary of a role, so this reads the stack's template.
   const { Resources }: Template = (await aws(`cloudformation get-template --stack-name ${STACK}`)).TemplateBody
   const roles = Object.values(Resources).filter(({ Type }) => Type === 'AWS::IAM::Role')
-  assert.equal(roles.length, 3)
+  assert.equal(roles.length, 5)
   for (const { Properties } of roles) assert.match(JSON.stringify(Properties['PermissionsBoundary']), /my-boundary/)
 }
 
@@ -78,6 +78,8 @@ export async function deployRestoredTables(folder: string): Promise<void> {
     .replace('<table ARN>', table.TableArn)
     .replace('<stream ARN>', table.LatestStreamArn)
   await writeFile(path, edit)
+  // This edit drops the permissions boundary on purpose.
+  await rm(join(folder, 'infra/template.json'))
   await repeat(`${PAGE}#customize-the-template`, folder, WITH_MAIL)
   await type(LINT, folder)
   await repeat(`${PAGE}#the-stack`, folder)
@@ -104,7 +106,7 @@ export async function lintShippedEdits(folder: string): Promise<void> {
   for (const [n, call] of [...CALLS, CALLS.join('; ')].entries()) {
     const edit = `import * as edits from './template-edits.mjs'\nexport default (template) => { ${call} }`
     await writeFile(join(folder, 'linted.mjs'), edit)
-    await type(`npx dynamodb-outbox template --verify --edit linted.mjs --out linted/${n}`, folder)
+    await type(`npx dynamodb-outbox template --edit linted.mjs --out linted/${n}`, folder)
   }
   await type('cfn-lint linted/*/template.json', folder)
 }

@@ -11,6 +11,7 @@ import { outbox } from './outbox-command.ts'
 import { dynamo, lambda, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
 import { removeStack } from './things.ts'
+import { verifyOnce } from './upgrade-template.ts'
 
 const STACK = 'Upgraded'
 const SYSTEM = ['--system', STACK]
@@ -52,6 +53,7 @@ export async function upgradeStack(folder: string): Promise<string> {
       )
     })
     await sweepOnce()
+    await verifyOnce(STACK)
     return `${keys.length} events were handled once, and ${Object.keys(before).length} resources are the same`
   } finally {
     await removeStack(STACK)

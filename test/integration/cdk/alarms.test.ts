@@ -70,6 +70,7 @@ describe('the CloudWatch alarms', () => {
     const warming = Object.entries(alarms).filter(([, { Properties }]) => 'WarmUpConfiguration' in Properties)
     expect(warming.map(([id, { Properties }]) => [id, Properties['WarmUpConfiguration']])).toEqual([
       ['OutboxAlarmsSweeperNotRun', { WarmUpPeriodDurationInMinutes: 25 }],
+      ['OutboxAlarmsVerifierLate', { WarmUpPeriodDurationInMinutes: 135 }],
       ['OutboxAlarmsRelayMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
       ['OutboxOrdersAlarmsHandlerMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
     ])

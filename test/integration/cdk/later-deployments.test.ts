@@ -133,7 +133,7 @@ describe("the outbox's CloudFormation exports", () => {
     ['nested', true],
   ])('outlive the last consumer that imports them, if the outbox is in a %s stack', (_, nested) => {
     const { imported } = deploy({ consumer: true, nested })
-    expect(imported).toHaveLength(4)
+    expect(imported).toHaveLength(5)
     expect(deploy({ nested }).exported).toEqual(imported)
   })
 
@@ -162,7 +162,7 @@ describe("the outbox's CloudFormation exports", () => {
     const outputs = outputsBesideAnotherStack(
       (shop) => new TransactionalOutbox(shop, 'Outbox', { encryptionKey: new Key(shop, 'Key').addAlias('events') }),
     )
-    expect(outputs).toHaveLength(3)
+    expect(outputs).toHaveLength(4)
   })
 
   it.each([

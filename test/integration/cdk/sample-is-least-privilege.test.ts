@@ -40,7 +40,15 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     const hints = [['AwsSolutions-SQS3', expect.stringMatching(/the sweeper finds the rows/)]]
     const runtime = [['AwsSolutions-L1', expect.stringMatching(/tested on/)]]
     const own = Array(4).fill([[expect.stringMatching(/AwsSolutions-L1$/), 'The shop is tested on Node 24.']])
-    expect(entries).toEqual([[[rule, expect.stringMatching(/gets a new ARN/)]], runtime, runtime, hints, hints, ...own])
+    expect(entries).toEqual([
+      [[rule, expect.stringMatching(/gets a new ARN/)]],
+      runtime,
+      runtime,
+      hints,
+      hints,
+      runtime,
+      ...own,
+    ])
   })
 
   // Teams acknowledge these one by one, so a new one fails their synthesis.

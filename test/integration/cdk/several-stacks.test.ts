@@ -3,17 +3,22 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { expect, it } from 'vitest'
-import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import {
+  OutboxConsumer,
+  SqsDestination,
+  TransactionalOutbox,
+  type TransactionalOutboxProps,
+} from '../../../cdk/index.ts'
 import { createApp, permissionsOf, resourceOf, resourcesOf, someFunction } from '../../support/cdk/cdk.ts'
 import { grantedTo } from '../../support/cdk/policies.ts'
 import { environmentOf, relayMay } from './kit.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }
 
-function createStacks() {
+function createStacks(props: TransactionalOutboxProps = {}) {
   const app = createApp()
   const [shop, shipping] = [new Stack(app, 'Shop', { env }), new Stack(app, 'Shipping', { env })]
-  return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox') }
+  return { app, shop, shipping, outbox: new TransactionalOutbox(shop, 'Outbox', props) }
 }
 
 it("the outbox's stack does not depend on a consumer's separate stack", () => {
@@ -46,16 +51,19 @@ it("the outbox's stack does not depend on a consumer's separate stack", () => {
   here.resourceCountIs('AWS::CloudWatch::Dashboard', 1)
 })
 
-it("two stacks can consume each other's events without a stack dependency", () => {
-  const { app, shop, shipping, outbox } = createStacks()
-  const other = new TransactionalOutbox(shipping, 'Outbox')
+it.each([
+  { verify: false, expected: [[], []] },
+  { verify: true, expected: [[], ['Shop']] },
+])("two stacks can consume each other's events, and only verifiers tie them: $verify", ({ verify, expected }) => {
+  const { app, shop, shipping, outbox } = createStacks({ verify })
+  const other = new TransactionalOutbox(shipping, 'Outbox', { verify })
   const [ship, close] = [someFunction(shipping), someFunction(shop)]
   outbox.addConsumer('Ship', { handler: ship })
   other.addProducer(ship)
   other.addConsumer('Close', { handler: close, fifo: false })
   outbox.addProducer(close)
   app.synth()
-  expect([shop.dependencies, shipping.dependencies]).toEqual([[], []])
+  expect([shop, shipping].map(({ dependencies }) => dependencies.map(({ node }) => node.id))).toEqual(expected)
 })
 
 it('an unsupported cross-stack or cross-account consumer throws an error that explains the fix', () => {

@@ -1,3 +1,4 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { Duration, NestedStack, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
@@ -36,7 +37,8 @@ afterEach(() => vi.restoreAllMocks())
 describe('TransactionalOutbox with `verify: true`', () => {
   it('adds a scheduled `verify` function and three alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
-    expect(after).toMatchObject(before)
+    // The consumer's parameter only says that it has the grant.
+    expect(JSON.parse(JSON.stringify(after).replace(',\\"verifiable\\":true', ''))).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
@@ -122,7 +124,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
    * Creates the verifier with DynamoDB and SSM clients that deny every request that its synthesized IAM policy does not
    * allow.
    */
-  async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send()) {
+  async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send(), mayBeUnmet = false) {
     const world = await startSystemWithVerifier()
     const { outboxTable, consumers, sqs, clock } = world.system
     const ids = { [outboxTable]: 'OutboxTable', [world.ledger.tableName]: 'OutboxShopLedger' }
@@ -135,10 +137,14 @@ describe('the scheduled Lambda function that runs `verify`', () => {
         used.add(needed)
       }
     }
-    const dynamo = through(world.system.dynamo, async ({ name, input }, send) => {
-      authorize(`dynamodb:${name}`, input)
-      return around({ name, input }, send)
-    })
+    const dynamo = through(
+      world.system.dynamo,
+      async ({ name, input }, send) => {
+        authorize(`dynamodb:${name}`, input)
+        return around({ name, input }, send)
+      },
+      { mayBeUnmet },
+    )
     const parameters = [
       { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [world.queue.url] },
       { kind: 'consumer', handler: 'shop', ...consumers[0] },
@@ -216,6 +222,42 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     expect(await invoke(1000)).toBe('0')
     world.skip(2 * DAY)
     expect(await invoke(1000)).toBeUndefined()
+    expect(await invoke()).toBe('0')
+  })
+
+  it.each([
+    { outbox: { verifiesByDefault: true }, consumer: {}, metric: '0' },
+    { outbox: { verifiesByDefault: true }, consumer: { verifiable: true }, metric: '1' },
+    { outbox: {}, consumer: {}, metric: '1' },
+  ])('counts a denied ledger only if someone has asked for its check: %j', async ({ outbox, consumer, metric }) => {
+    const { world, parameters, invoke } = await openFunction()
+    Object.assign(parameters[0] ?? {}, outbox)
+    Object.assign(parameters[1] ?? {}, consumer, { ledgerTable: 'in-another-app' })
+    expect(await invoke()).toBe(metric)
+    expect(JSON.stringify((await world.status()).concerns)).toContain('in-another-app')
+  })
+
+  it('still finds the losses of a consumer that it may read, although its parameter does not say so', async () => {
+    const { world, parameters, invoke } = await openFunction()
+    Object.assign(parameters[0] ?? {}, { verifiesByDefault: true })
+    await world.lose({ key: 'lost' })
+    world.skip(LATER)
+    expect(await invoke()).toBe('1')
+  })
+
+  it.each(['has had no event yet', 'does not exist'])("reports nothing if the outbox's consumer %s", async (state) => {
+    const { world, parameters, invoke } = await openFunction(undefined, true)
+    const idleQueue = world.queue.url.replace('shop', 'idle')
+    // With an empty ledger and another queue, the consumer has never run. The first event went to the user's own queue.
+    const TableName = world.ledger.tableName
+    for (const { pk, sk } of await world.scan(TableName))
+      await world.system.dynamo.send(
+        new DeleteItemCommand({ TableName, Key: { ...(pk && { pk }), ...(sk && { sk }) } }),
+      )
+    Object.assign(parameters[0] ?? {}, { queues: [world.queue.url, idleQueue] })
+    Object.assign(parameters[1] ?? {}, { queueUrl: idleQueue, verifiable: true })
+    parameters.splice(state === 'does not exist' ? 1 : 2)
+    world.skip(LATER)
     expect(await invoke()).toBe('0')
   })
 

@@ -50,12 +50,13 @@ it("the guide's sample connects a consumer in another stack to the outbox", asyn
 const handling = (...types: string[]) => ({ name: 'billing', handlers: [on(types, 'charge', () => {})] })
 
 it.each([
-  ['publishes events deploys first', true, ['Shop']],
-  ['only reads events leaves out', false, []],
-])("the routes are in the outbox's stack, which a consumer that %s", (_, emitsEvents, dependencies) => {
+  ['is verified deploys first', false, true, ['Shop']],
+  ['publishes events deploys first', true, false, ['Shop']],
+  ['only reads events, without a verifier, leaves out', false, false, []],
+])("the routes are in the outbox's stack, which a consumer that %s", (_, emitsEvents, verify, dependencies) => {
   const { shop, shipping } = createStacks(SHOP)
   const props = { handler: someFunction(shipping), consumer: handling('order.rated'), emitsEvents }
-  new TransactionalOutbox(shop, 'Outbox').addConsumer('Billing', props)
+  new TransactionalOutbox(shop, 'Outbox', { verify }).addConsumer('Billing', props)
   expect(environmentOf(Template.fromStack(shop), 'OutboxRelay')['OUTBOX_ROUTES']).toContain('order.rated')
   expect(shipping.dependencies.map(({ stackName }) => stackName)).toEqual(dependencies)
 })

@@ -75,20 +75,20 @@ it.each([
 it('the equivalents of CDK props name resources of the template', async () => {
   const ids = (await readSection(`${PAGE}#equivalents-of-cdk-props`)).match(/\b\w+[0-9A-F]{8}\b/g) ?? []
   const { generate, consumers } = await openProject()
-  const { template } = await generate(undefined, await consumers(['shipping']), '--verify')
+  const { template } = await generate(undefined, await consumers(['shipping']))
   expect(Object.keys(template.Resources)).toEqual(expect.arrayContaining(ids))
   const alarm = template.Resources[ids.find((id) => id.includes('OldestMessage')) ?? '']
   expect(alarm?.Properties['Threshold']).toBe(20 * 60)
 })
 
 it("the runbook's alarm on a consumer's errors has the settings of HandlerErrors", async () => {
-  const alarm = consumerAlarm('HandlerErrors', { alarms: { causes: true } })
+  const alarm = consumerAlarm('HandlerErrors', {})
   const stats = (alarm.Metrics ?? []).flatMap(({ MetricStat }) => MetricStat ?? [])
   const names = stats.map(({ Metric }) => `\`${Metric.MetricName}\``).join(' and ')
 
   expect(stats).toMatchObject(Array(2).fill({ Period: 300, Stat: 'Sum' }))
   expect(alarm).toMatchObject({ TreatMissingData: 'notBreaching' })
-  expect(await readSection('docs/operate/runbook.md#optional-alarms-on-root-causes')).toContain(
+  expect(await readSection('docs/operate/runbook.md#handlererrors')).toContain(
     `${names} is at least ${alarm.Threshold} in ${alarm.DatapointsToAlarm} of ${alarm.EvaluationPeriods} periods of 5 minutes`,
   )
 })

@@ -6,7 +6,7 @@ import { Template } from 'aws-cdk-lib/assertions'
 import { OutboxConsumer, type OutboxConsumerProps } from '../../../cdk/index.ts'
 import { resourceOf, someFunction } from './cdk.ts'
 
-type Alarm = {
+export type Alarm = {
   readonly MetricName?: string
   readonly Metrics?: readonly {
     readonly Id: string

@@ -81,9 +81,7 @@ export function VerifyScreen() {
       ))}
       {status?.verified !== undefined && <StoredResult verified={status.verified} />}
       {!isDev && status !== undefined && status.verified === undefined && (
-        <p class="note">
-          No stored result was found. With <code>verify: true</code> on the outbox, a function checks it every day.
-        </p>
+        <p class="note">No stored result was found. If the outbox has a verifier, that function checks it every day.</p>
       )}
     </>
   )

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterEach, beforeAll, expect, inject, it, onTestFinished, vi } from 'vitest'
@@ -23,7 +24,7 @@ let folder: string
 let built: Resources
 beforeAll(async () => {
   await ensureTemplates()
-  built = JSON.parse(await readFile('dist/functions/template.json', 'utf8')).Resources
+  built = JSON.parse(await readFile('dist/functions/template-verify.json', 'utf8')).Resources
   folder = await mkdtemp(join(inject('testFiles'), 'template-'))
 })
 afterEach(() => vi.unstubAllEnvs())
@@ -49,8 +50,21 @@ async function write(args: readonly string[], out?: string) {
   return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
 }
 
-it('a template for two consumers with functions of their own deploys without S3', async () => {
-  const { target, err } = await write([...SERVICES.slice(0, 2), '--own-functions'])
+/** Returns the message of a run that must leave the folder as it is. */
+async function refusal(args: readonly string[], target: string): Promise<string> {
+  const read = async () => Promise.all((await readdir(target)).map((name) => readFile(join(target, name), 'base64')))
+  const before = await read()
+  const { code, out, err } = await runCommand(['template', ...args, '--out', target, '--yes'])
+  expect({ code, out }).toEqual({ code: 2, out: '' })
+  expect(isDeepStrictEqual(await read(), before)).toBe(true)
+  return err.replace(/\s+/g, ' ')
+}
+
+it.each([
+  [1, []],
+  [2, ['--no-verify']],
+])('a template for %i consumers with functions of their own deploys without S3: %j', async (count, flags) => {
+  const { target, err } = await write([...SERVICES.slice(0, count), '--own-functions', ...flags])
   expect((await readFile(join(target, 'template.json'))).length).toBeLessThanOrEqual(51_200)
   expect(err).not.toContain('only from S3')
 })
@@ -142,13 +156,23 @@ it("`template --keep` preserves an existing consumer's CloudFormation resources 
   expect(kept.err).not.toContain('lacks')
   expect(Object.keys(kept.resources)).toEqual(expect.arrayContaining(Object.keys(before)))
   expect(deployedRoutes(kept.resources)).toContainEqual({ type: ['order.paid'], to: ['Consumer'] })
-  expect((await write(files, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* is the deployed one.* --keep/)
-  expect((await write(files.slice(1), target)).err).toMatch(
-    /lacks .*OutboxPaymentQueue.* leave out a file, or change the name/,
-  )
+  expect(await refusal(files, target)).toMatch(/lacks .*OutboxConsumerLedger.* is the deployed one.* --keep/)
 })
 
-it("`template` restores the deployed resources when you follow its warning about a consumer's ids", async () => {
+it('`template` refuses a forgotten consumer each time, until the previous template is deleted', async () => {
+  const file = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
+  const files = [await file('payment'), await file('shipping')]
+  const { target } = await write(files)
+  expect(await refusal(files.slice(1), target)).toContain(`delete ${join(target, 'template.json')} and run this again`)
+  expect(await refusal(files.slice(1), target)).toMatch(
+    /lacks .*OutboxPaymentQueue.* leave out a file, or change the name/,
+  )
+
+  await rm(join(target, 'template.json'))
+  expect(JSON.stringify((await write(files.slice(1), target)).resources)).not.toContain('Payment')
+})
+
+it("`template` restores the deployed resources when you follow its advice about a consumer's ids", async () => {
   const file = (name: string) => source(`advised-${name}.mjs`, `export default ${options(name)}`)
   const [shop, store, mail] = await Promise.all([file('shop'), file('store'), file('mail')])
   const { target, resources: deployed } = await write([shop, mail, '--keep', 'mail'])
@@ -157,33 +181,33 @@ it("`template` restores the deployed resources when you follow its warning about
     [[shop, mail], 'run this again with --keep'],
     [[store, mail, '--keep', 'mail'], 'change the name of a deployed consumer'],
   ] as const) {
-    expect((await write(mistake, target)).err).toContain(advice)
+    expect(await refusal(mistake, target)).toContain(advice)
 
     const corrected = await write([shop, mail, '--keep', 'mail'], target)
 
     expect(corrected.resources).toEqual(deployed)
-    expect(corrected.err).toContain('If the previous template is the deployed one')
+    expect(corrected.err).not.toContain('lacks')
   }
-
-  expect((await write([shop, mail, '--keep', 'mail'], target)).err).not.toContain('lacks')
 })
 
 const sortKeys = (_: string, value: unknown): unknown =>
   value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value
 
-it.each<[string, (json: string) => string | Buffer, RegExp]>([
-  [
-    'was reformatted with sorted keys',
-    (json) => JSON.stringify(JSON.parse(json), sortKeys),
-    /lacks .*ConsumerQueue.*lacks the verifier/s,
-  ],
-  ['is in UTF-16', (json) => Buffer.from(`\uFEFF${json}`, 'utf16le'), /lacks .*ConsumerQueue.*lacks the verifier/s],
-  ['is not JSON', () => 'Resources: {}', /was not compared with the new one/],
-])('`template` warns about overwriting an existing template that %s', async (_, reformat, warning) => {
-  const { target } = await write(['--verify'])
+it.each<[string, (json: string) => string | Buffer]>([
+  ['was reformatted with sorted keys', (json) => JSON.stringify(JSON.parse(json), sortKeys)],
+  ['is in UTF-16', (json) => Buffer.from(`\uFEFF${json}`, 'utf16le')],
+])('`template` compares with an existing template that %s', async (_, reformat) => {
+  const { target } = await write([])
   const path = join(target, 'template.json')
   await writeFile(path, reformat(await readFile(path, 'utf8')))
-  expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
+  const file = await source('mail.mjs', `export default ${options('mail')}`)
+  expect(await refusal([file], target)).toMatch(/lacks .*ConsumerQueue/)
+})
+
+it('`template` warns if the existing template is not JSON', async () => {
+  const { target } = await write([])
+  await writeFile(join(target, 'template.json'), 'Resources: {}')
+  expect((await write([], target)).err).toContain('was not compared with the new one')
 })
 
 const withRoute = (route: object) => (json: string) =>
@@ -199,11 +223,11 @@ it.each<[string, (json: string) => string]>([
   ['the route that ignores b', withRoute({ type: ['a', 'b'], to: [] })],
   ['your changes to the routes in OUTBOX_ROUTES', (json) => json.replace('ROUTES":{"Fn::Join', 'ROUTES":{"Fn::Sub')],
   ['your PermissionsBoundary', (json) => json.replace('"AssumeRolePolicyDocument"', '"PermissionsBoundary":"arn",$&')],
-])('`template` warns that it drops %s', async (change, edit) => {
+])('`template` refuses to drop %s', async (change, edit) => {
   const file = await source('mail.mjs', `export default ${options('mail')}`)
   const { target, resources } = await write([file])
   await writeFile(join(target, 'template.json'), edit(JSON.stringify({ Resources: resources })))
-  expect((await write([file], target)).err).toContain(`warning: The new template lacks ${change}. If you still`)
+  expect(await refusal([file], target)).toContain(`The new template lacks ${change}. If you still`)
 })
 
 it('`template` does not warn about routes that change with the handlers', async () => {
@@ -362,7 +386,7 @@ it('`template --own-functions` omits the consumer functions, and adds the stack 
   expect(err).toContain('writer these outputs: WriterQueueArn, WriterConsumerPolicy, WriterSettings')
   const named = (ids: string[]): string[] => ids.filter((id) => id.includes('Mail')).map((id) => id.slice(0, -8))
   expect(named(Object.keys(before).filter((id) => !(id in resources))).sort()).toEqual(
-    'MailFunction MailLogs MailRole MailRoleDefaultPolicy OutboxMailMapping'.split(' '),
+    'MailFunction MailLogs MailRole MailRoleDefaultPolicy OutboxMailAlarmsHandlerErrors OutboxMailMapping'.split(' '),
   )
   expect(named(Object.keys(resources).filter((id) => !(id in before)))).toEqual(['MailPolicy'])
   for (const [id, resource] of Object.entries(before))
@@ -414,18 +438,32 @@ it('`template --json` prints a deterministic hash of the generated template', as
   expect(parameterOf(resources, 'OutboxSlow')).toMatchObject({ timeLimit: { handler: 'slow/all', seconds: 30 } })
 })
 
-it('`template --verify` adds a `verify` Lambda function with access to every ledger table', async () => {
+it('`template` adds a verifier with access to every ledger table, unless it gets --no-verify', async () => {
   const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
-  const { resources, target } = await write([file, '--verify'])
+  const { resources, target } = await write([file])
   const policy = JSON.stringify(resourceNamed(resources, 'OutboxVerifierRoleDefaultPolicy'))
   for (const id of ['Payment', 'Mail']) expect(policy).toContain(resourceNamed(resources, `Outbox${id}Ledger`).id)
   expect(JSON.stringify(resourceNamed(resources, 'OutboxVerifier'))).toContain('"verifier.zip"')
   const { 'index.mjs': code = new Uint8Array() } = unzipSync(await readFile(join(target, 'verifier.zip')))
   expect(Buffer.from(code).equals(await readFile('dist/functions/verifier/index.mjs'))).toBe(true)
 
-  const without = await write([], target)
+  const without = await write([file, '--no-verify'], target)
   expect(without.err).toContain('lacks the verifier')
   expect(JSON.stringify(without.resources)).not.toMatch(/verif/i)
+})
+
+it('a template without consumers has a verifier only with --verify', async () => {
+  const routes = ['--routes', await source('routes.json', JSON.stringify([{ to: [{ kind: 'sqs', name: 'stock' }] }]))]
+  expect(JSON.stringify((await write(routes)).resources)).not.toMatch(/verif/i)
+  expect((await write([...routes, '--verify'])).resources).toHaveProperty('OutboxVerifier8A659242')
+})
+
+it("the template has an alarm on the errors of each consumer's function that it deploys", async () => {
+  const file = await source('two.mjs', `export const a = ${options('payment')}, b = ${options('mail')}`)
+  const { resources } = await write([file])
+  for (const id of ['Payment', 'Mail'])
+    expect(JSON.stringify(resourceNamed(resources, `Outbox${id}AlarmsHandlerErrors`))).toContain(`${id}Function`)
+  expect(JSON.stringify((await write([file, '--own-functions'])).resources)).not.toContain('HandlerErrors')
 })
 
 it('`template` warns of a missing outbox only if the ledger is not the default', async () => {

@@ -135,7 +135,8 @@ describe('a refusal leaves the previous files as they were', () => {
   it('a layer that replaces the routes', async () => {
     const consumers = await project.consumers(['shipping'], MANY_TYPES)
     expect(await refusal(`relay.Layers = ['agent']`, consumers)).toContain('has lost OutboxRelayRoutesLayer')
-    expect((await project.generate(`relay.Layers.unshift('agent')`, consumers)).text).toContain('["agent",{"Ref"')
+    const { text } = await (await openProject()).generate(`relay.Layers.unshift('agent')`, consumers)
+    expect(text).toContain('["agent",{"Ref"')
   })
 
   it('a second file, a missing one, JSON, and a file without a default export', async () => {
@@ -151,6 +152,16 @@ it.each([
   [undefined, `table.TableName = 'events'`, 'The TableName of OutboxTableF17138FA has changed'],
   [`propertiesOf('AWS::SQS::Queue')[0].QueueName = 'a'`, 'relay.MemorySize = 1024', 'The QueueName of'],
   [undefined, 'delete Resources.OutboxConsumerQueueA552E2B3.Properties.FifoQueue', 'The FifoQueue of'],
+])('after %s, refuses %s', async (first, second, message) => {
+  await project.generate(first)
+  const before = await project.written()
+  const { code, err } = await project.run(second)
+  expect(code).toBe(2)
+  expect(err.replace(/\s+/g, ' ')).toContain(message)
+  expect((await project.written()).join() === before.join()).toBe(true)
+})
+
+it.each([
   [undefined, `template = { ...template, Description: 'mine' }`, 'has not changed the template'],
   [undefined, 'relay.MemorySize = 1024; setInterval(() => {}, 1000)', 'has left work running'],
   [undefined, `template.Outputs = { Mine: { Value: 'a' } }`, 'has removed the outputs OutboxTable, '],

@@ -55,6 +55,7 @@ it("SAM uploads the layer with the routes, but no consumer whose name is like on
   expect(uploads).toEqual({
     OutboxRelay: upload('relay.zip'),
     OutboxSweeper: upload('sweeper.zip'),
+    OutboxVerifier: upload('verifier.zip'),
     OutboxRelayRoutesLayer: upload(basename(out.trim().split('\n').at(-1) ?? ''), 'Content'),
   })
 })
@@ -72,7 +73,7 @@ it.each([
   ['the same folder', join('infra', 'app.yaml'), asset('template.json'), 'infra'],
 ])('a parent template with %s is found', async (_, file, text, folder) => {
   const { uploads, err } = await write({ [file]: text }, folder)
-  expect(Object.keys(uploads)).toEqual(['OutboxRelay', 'OutboxSweeper'])
+  expect(Object.keys(uploads)).toEqual(['OutboxRelay', 'OutboxSweeper', 'OutboxVerifier'])
   expect(err).toContain(`${file} nests this template`)
 })
 
@@ -108,7 +109,7 @@ it.each([
   expect(JSON.parse(metadata)).toEqual(upload('infra/template.json', property))
 
   const again = await write({ 'shop/a.yaml': `${parent}    Metadata: ${metadata}` }, 'shop/infra', ['--yes'])
-  expect(Object.keys(again.uploads)).toEqual(['OutboxRelay', 'OutboxSweeper'])
+  expect(Object.keys(again.uploads)).toEqual(['OutboxRelay', 'OutboxSweeper', 'OutboxVerifier'])
   expect(again.err).not.toContain('passes no CodeBucket')
 })
 

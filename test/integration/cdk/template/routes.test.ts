@@ -261,31 +261,31 @@ describe.each([
   ['the variable', ROUTES.slice(0, 1)],
   ['a layer', MANY_TYPES],
 ])('if the previous routes were in %s, `template`', (_, routes) => {
-  const warningsOf = async (next: unknown) => {
-    const { err } = await write(next, [], (await write(routes)).target)
-    return err.split('\n').filter((line) => line.startsWith('warning'))
-  }
+  const rerun = async (next: unknown) => run(next, [], (await write(routes)).target)
   const changed = (change: object): unknown =>
     routes.map((route) => ({ ...route, to: route.to.map((one) => (one === topic ? { ...one, ...change } : one)) }))
 
   it('does not warn if the destinations stay', async () => {
-    expect(await warningsOf(changed({ body: 'event' }))).toEqual([])
+    expect(await rerun(changed({ body: 'event' }))).toMatchObject({
+      code: 0,
+      err: expect.not.stringContaining('lacks'),
+    })
   })
 
-  it.each(['bookings', 'Visits'])('warns if a destination is renamed to %s', async (name) => {
-    expect(await warningsOf(changed({ name }))).toEqual([
-      expect.stringMatching(/lacks the destination visits \(VisitsTopicArn\)\. .* restore its name/),
-    ])
+  it.each(['bookings', 'Visits'])('refuses to rename a destination to %s', async (name) => {
+    const err = expect.stringMatching(/lacks the destination visits \(VisitsTopicArn\)\. .* restore its name/)
+    expect(await rerun(changed({ name }))).toMatchObject({ code: 2, err })
   })
 
-  it('warns if the flag is forgotten', async () => {
-    expect(await warningsOf(undefined)).toEqual([expect.stringMatching(/destination visits.* leave out --routes/)])
+  it('refuses a run without the flag', async () => {
+    const err = expect.stringMatching(/destination visits.* leave out --routes/)
+    expect(await rerun(undefined)).toMatchObject({ code: 2, err })
   })
 })
 
-it.each([[[]], [['--own-functions']]])('removing the last consumer warns only of its stores: %j', async (flags) => {
+it.each([[[]], [['--own-functions']]])('removing the last consumer loses only its stores: %j', async (flags) => {
   const { target } = await write(ROUTES, [mail, ...flags])
-  expect((await write(ROUTES, flags, target)).err.match(/^warning.*/gm)).toEqual([
+  expect((await run(ROUTES, flags, target)).err.match(/The new template.*/g)).toEqual([
     expect.stringMatching(/lacks .*OutboxSendMailLedger.* leave out a file/),
   ])
 })
@@ -299,7 +299,7 @@ it('a route that was added by hand is no loss if the file has its destination', 
     ['other', true],
   ] as const) {
     await writeFile(join(target, 'template.json'), edited)
-    const { err } = await write([{ to: [{ kind: 'sqs', name }] }], [mail], target)
-    expect(err.includes('lacks your route to stock')).toBe(isLost)
+    const { code, err } = await run([{ to: [{ kind: 'sqs', name }] }], [mail], target)
+    expect([code, err.includes('lacks your route to stock')]).toEqual([isLost ? 2 : 0, isLost])
   }
 })

@@ -28,7 +28,9 @@ type PropsIn = (stack: Stack) => TransactionalOutboxProps
 function synthesize(propsIn: PropsIn, verify: boolean): Template {
   const outdir = mkdtempSync(join(inject('testFiles'), 'synth-'))
   const app = new App({ outdir, analyticsReporting: false, builtinCloudFormationValidation: false })
-  const { stackName } = new TemplateStack(app, 'Outbox', { verify, propsIn, env: { region: REGION } })
+  // An edit keeps the verifier even in a VPC, where the constructs must be asked for it.
+  const withVerify: PropsIn = (stack) => ({ ...propsIn(stack), verify })
+  const { stackName } = new TemplateStack(app, 'Outbox', { propsIn: withVerify, env: { region: REGION } })
   return app.synth().getStackByName(stackName).template
 }
 
@@ -39,6 +41,7 @@ function normalize({ Resources, Outputs }: Template): Record<string, unknown> {
   return JSON.parse(JSON.stringify({ ...Resources, Outputs }), (key, value) => {
     // The props do not reach a consumer's own function and logs. Another test covers them.
     if (key === 'DependsOn' || /^Consumer(Function|Logs|RoleDefaultPolicy)/.test(key)) return undefined
+    if (typeof value === 'string') return value.replace(',"verifiesByDefault":true', '')
     if (key === 'Statement') return [...new Set(value.flatMap(split))].sort()
     if (value.Ref) return value.Ref === 'AWS::Region' ? REGION : `<${value.Ref}>`
     return value['Fn::GetAtt']?.join('.') ?? value['Fn::Join']?.[1].join(value['Fn::Join'][0]) ?? value
@@ -63,9 +66,9 @@ describe.each<[string, PropsIn]>([
   ['edits.reservedConcurrency(template, 5000)', () => ({ reservedConcurrency: 5000 })],
   ['edits.keepRelayed(template, { days: 30 })', () => ({ keepRelayed: Duration.days(30) })],
 ])('%s', (edit, propsIn) => {
-  it.each([false, true])('equals the constructs, also with --own-functions (--verify: %s)', async (verify) => {
+  it.each([false, true])('equals the constructs, also with --own-functions (verifier: %s)', async (verify) => {
     const { generate } = await openProject()
-    const flags = verify ? ['--verify'] : []
+    const flags = verify ? [] : ['--no-verify']
     const synthesized = synthesize(propsIn, verify)
     expect(normalize((await generate(edit, ...flags)).template)).toEqual(normalize(synthesized))
     const own = await generate(edit, ...flags, '--own-functions')
@@ -244,7 +247,7 @@ it('with one call for each key, the policies allow all keys, and the resources h
   const { template } = await (await openProject()).generate(`${WITH_KEY.replace(KEY, old)}; ${WITH_KEY}`)
   const using = (key: string) => Object.values(template.Resources).filter((one) => JSON.stringify(one).includes(key))
   const policies = using(KEY).filter(({ Type }) => Type.startsWith('AWS::IAM::'))
-  expect(policies).toHaveLength(5)
+  expect(policies).toHaveLength(6)
   expect(using(old)).toEqual(policies)
   for (const policy of policies) expect(JSON.stringify(policy)).toContain(JSON.stringify([old, KEY]))
 })
@@ -255,8 +258,8 @@ it('a throwaway stage retains nothing, and has no monitoring', async () => {
   expect(text.match(/"POWERTOOLS_METRICS_DISABLED":"true"/g)).toHaveLength(4)
 })
 
-it('restored tables replace every use of the damaged ones, and dropping such an edit gives a warning', async () => {
-  const { generate } = await openProject()
+it('restored tables replace every use of the damaged ones, and dropping such an edit is refused', async () => {
+  const { generate, run } = await openProject()
   const flags = ['--verify', '--own-functions']
   const plain = await generate('relay.MemorySize = 1024', ...flags)
   const { template, err } = await generate(
@@ -273,7 +276,8 @@ it('restored tables replace every use of the damaged ones, and dropping such an 
   expect(template).toEqual(JSON.parse(expected))
   expect(JSON.stringify(template).match(/F17138FA|5EE5C903/g)).toHaveLength(2)
   expect(err).not.toContain('The new template')
-  expect((await generate(RESTORE_TABLE, ...flags)).err).toContain('uses OutboxConsumerLedger5EE5C903 again')
+  const dropped = await run(RESTORE_TABLE, ...flags)
+  expect(dropped).toMatchObject({ code: 2, err: expect.stringContaining('uses OutboxConsumerLedger5EE5C903 again') })
 })
 
 it("a restore also redirects the references in the user's own resources", async () => {

@@ -21,7 +21,7 @@ afterAll(() => rm(parent, { recursive: true, force: true }))
 
 it('the `template` command overwrites previously generated files only with --yes', async () => {
   const out = join(parent, 'infra')
-  const files = ['template.json', 'relay.zip', 'sweeper.zip'].map((file) => join(out, file))
+  const files = ['template.json', 'relay.zip', 'sweeper.zip', 'verifier.zip'].map((file) => join(out, file))
   const written = { code: 0, out: `${files.join('\n')}\n`, err: '' }
   expect(await runCommand(['template', '--out', out])).toEqual(written)
   const template = await readFile(join(out, 'template.json'), 'utf8')
@@ -30,7 +30,7 @@ it('the `template` command overwrites previously generated files only with --yes
   const { Parameters, Outputs } = JSON.parse(template)
   expect(Object.keys(Parameters)).toEqual(['CodeBucket', 'CodeFolder'])
   expect(Object.keys(Outputs)).toEqual(OUTPUTS)
-  for (const name of ['relay', 'sweeper']) {
+  for (const name of ['relay', 'sweeper', 'verifier']) {
     const { 'index.mjs': code = new Uint8Array() } = unzipSync(await readFile(join(out, `${name}.zip`)))
     expect(Buffer.from(code).equals(await readFile(`dist/functions/${name}/index.mjs`))).toBe(true)
   }

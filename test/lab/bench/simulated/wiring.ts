@@ -35,6 +35,8 @@ export type Wiring = {
   /** AWS bills each metric of an alarm. */
   readonly alarms: number
   readonly dashboards: number
+  /** The verifier is not simulated. Without events, it costs only its metric and its alarms, and about a cent. */
+  readonly hasVerifier: boolean
 }
 
 type Properties = {
@@ -75,7 +77,10 @@ export function wiringOf(raw: Resources): Wiring {
     name: nameOf(id),
     visibilitySeconds: VisibilityTimeout,
   }))
-  const functions = all('Lambda::Function').map(({ id, Timeout, MemorySize, Environment }) => [
+  const { verifier, simulated = [] } = Object.groupBy(all('Lambda::Function'), ({ id }) =>
+    id.includes('Verifier') ? 'verifier' : 'simulated',
+  )
+  const functions = simulated.map(({ id, Timeout, MemorySize, Environment }) => [
     roleOf(id),
     { timeoutMs: Timeout * 1000, memoryMb: MemorySize, variables: Environment.Variables },
   ])
@@ -100,6 +105,7 @@ export function wiringOf(raw: Resources): Wiring {
     sweepEveryMs: Number(minutes) * 60_000,
     alarms: all('CloudWatch::Alarm').flatMap(({ Metrics }) => Metrics?.filter((one) => one.MetricStat) ?? [{}]).length,
     dashboards: all('CloudWatch::Dashboard').length,
+    hasVerifier: verifier !== undefined,
   }
 }
 
