@@ -737,7 +737,7 @@ describe('a receipt', () => {
       assert.match(fake.mails.at(-1)?.subject ?? '', /^Receipt/)
     })
 
-  test('does not wait behind a dead letter, so a redrive sends the decline after it', async () => {
+  test('does not wait behind a dead letter, and a redrive does not send the old decline after it', async () => {
     fake.downRoute = MAIL
     const orderId = await place('pm_declined')
     await skipHours(23)
@@ -745,7 +745,9 @@ describe('a receipt', () => {
     await payAgain(orderId)
     await expectTotals({ ...PAID, deadLetters: 1 })
     await redriveAll()
-    await expectTotals({ ...PAID, declines: 1 })
+    await expectTotals({ ...PAID, deadLetters: 1 })
+    await discard(aws.system(), { select: { all: true }, by: 'test', reason: 'paid since' })
+    await expectTotals(PAID)
   })
 
   test("is aborted at the handler's timeout", async (t) => {

@@ -54,10 +54,10 @@ export async function moveHandler(folder: string): Promise<string> {
     assert.deepEqual(Object.fromEntries(queued), { shop: false, Mail: true })
   })
   await underTraffic(deploy('after'))
-  for (const id of ['note free', 'note held', 'mail free']) await expectSteps(id)
+  for (const id of ['note free', 'mail free']) await expectSteps(id)
   // The dead letter came from the old queue, which no longer has its handler.
   await command('redrive', '--handler', 'shop/mail', '--yes')
-  await expectSteps('mail held')
+  for (const id of ['mail held', 'note held']) await expectSteps(id)
   await eventually('verify to find all events handled', async () => {
     const { ok, waiting, skipped, notes } = await command<VerifyResult>('verify', '--after-seconds', '0')
     assert.deepEqual({ ok, waiting, skipped, notes }, { ok: true, waiting: 0, skipped: {}, notes: undefined })

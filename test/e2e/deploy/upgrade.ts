@@ -42,7 +42,8 @@ export async function upgradeStack(folder: string): Promise<string> {
     checkCycles(join(folder, 'main'))
     assert.partialDeepStrictEqual(await resourceIds(STACK), before)
     for (const mapping of Object.values(mappings)) await enableMapping(mapping, true)
-    const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--yes', ...SYSTEM)
+    // The old release's dead letters hold nothing, so the later events of their group have overtaken them.
+    const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--out-of-order', '--yes', ...SYSTEM)
     assert.deepEqual([code, json.done], [0, 3])
     await eventually('each handler to finish each event once', async () => {
       assert.deepEqual(await countEvents(), { pending: 0, waiting: 3, queued: 0, dead: 0 })

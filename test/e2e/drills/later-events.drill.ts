@@ -7,6 +7,8 @@ import { readQuoted } from './quoted.ts'
 
 const quoted = await readQuoted('operate/runbook.md#later-events')
 const GUEST = 'customer-9'
+/** Only such a handler lets later events overtake its dead letter. */
+const CONTINUE = { onDeadLetter: 'continue' } as const
 
 /** Opens a drill with the steps of "Later events". Each step reads its dry run, and then adds `--yes`. */
 async function openIncident(shop: Service) {
@@ -33,7 +35,7 @@ async function openIncident(shop: Service) {
 }
 
 /** A provider, and two handlers that call it. `charge` throws while `isBroken` is set. */
-function createHotel(refunds: 'in any case' | 'only what was charged', options: HandlerOptions = {}) {
+function createHotel(refunds: 'in any case' | 'only what was charged', options: HandlerOptions = CONTINUE) {
   /** The cents that the provider has moved, by guest. A refund is negative. */
   const moved: Record<string, number[]> = {}
   const balanceOf = (guest = GUEST): number => (moved[guest] ?? []).reduce((sum, cents) => sum + cents, 0)
@@ -47,7 +49,7 @@ function createHotel(refunds: 'in any case' | 'only what was charged', options: 
   const refund = ({ group = '', data }: Event): void => {
     if (refunds === 'in any case' || balanceOf(group) >= Number(data)) move(group, -Number(data))
   }
-  const handlers = [on('booked', 'charge', charge, options), on('canceled', 'refund', refund)]
+  const handlers = [on('booked', 'charge', charge, options), on('canceled', 'refund', refund, CONTINUE)]
   const hotel = { isBroken: true, moved, balanceOf, move, handlers }
   return hotel
 }
@@ -105,7 +107,7 @@ describe('running some or all of the events makes the result right', () => {
   })
 
   it('one discard stops a dead and a parked charge, and the wanted one behind them runs', async () => {
-    const hotel = createHotel('only what was charged', { onDeadLetter: 'hold' })
+    const hotel = createHotel('only what was charged', {})
     const incident = await openIncident({ handlers: hotel.handlers })
     const unwanted = [await incident.publish('booked', 100), await incident.publish('booked', 50)]
     for (const cents of [100, 50]) await incident.publish('canceled', cents)
@@ -131,9 +133,8 @@ it.each([
     throw permanentError('a bug')
   }
   const cancel = (): void => (isSavedAsPaid ? hotel.move(GUEST, -100) : undefined)
-  const hold = { onDeadLetter: 'hold' } as const
   const incident = await openIncident({
-    handlers: [on('booked', 'charge', book, hold), on('canceled', 'charge', cancel, hold)],
+    handlers: [on('booked', 'charge', book), on('canceled', 'refund', cancel)],
   })
   const booked = await incident.publish('booked', 100)
   await incident.publish('canceled', 100)
@@ -152,7 +153,7 @@ it('if the handlers only set values, a replay to all that write the item restore
     if (isBroken) throw permanentError('a bug')
     Object.assign(profile, data)
   }
-  const incident = await openIncident({ handlers: [on('updated', 'profile', update), on('moved', 'address', update)] })
+  const incident = await openIncident({ handlers: [on('updated', 'profile', update, CONTINUE), on('moved', 'address', update)] })
   await incident.publish('updated', { name: 'Ann', city: 'Oslo' })
   isBroken = false
   await incident.publish('moved', { city: 'Rome' })
@@ -170,7 +171,7 @@ it('if only a fee is missing, a discard and a manual charge end at the fee, and 
   const mail = on('canceled', 'mail', ({ type }) => {
     if (hotel.isBroken) throw permanentError('a bug')
     mails.push(type)
-  })
+  }, CONTINUE)
   const incident = await openIncident({ handlers: [...hotel.handlers, mail] })
   const booked = await incident.publish('booked', 100)
   await incident.publish('canceled', 80)

@@ -60,14 +60,18 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
   return { drill, prices, ids, next }
 }
 
-it("`redrive` warns when later events of the dead letter's group were already handled", async () => {
+it("`redrive` needs --out-of-order when later events of the dead letter's group were already handled", async () => {
   const { drill, prices, next } = await openPrices('continue')
-  const { words } = await next('redrive')
+  const { words } = await next('redrive', 1)
   expect(words).toMatch(/Later events of group .* were handled/)
-  await next('redrive')
+  await next('redrive', 1)
+  await drill.run()
+  expect(prices).toEqual([1, 3])
+
+  const quoted = await readQuoted('operate/runbook.md#later-events')
+  await drill.type(`${quoted('redrive --source', { 'customer-9': shellQuote(GROUP) })} --yes`)
   await drill.run()
   expect(prices).toEqual([1, 3, 2])
-  const quoted = await readQuoted('operate/runbook.md#later-events')
   const replay = quoted('replay', { 'customer-9': shellQuote(GROUP), 'shop/profile': 'shop/price' })
   expect((await drill.type(replay)).words).toContain('3 finished events may commit again')
   await drill.type(`${replay} --yes`)

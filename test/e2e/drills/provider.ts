@@ -7,7 +7,7 @@ export function createProvider() {
     calls: 0,
     /** As `handler key`. */
     done: [] as string[],
-    handler: (name: string, options: { maxAttempts?: number } = { maxAttempts: 1 }, type = 'order.placed') =>
+    handler: (name: string, options: Parameters<typeof on>[3] = { maxAttempts: 1 }, type = 'order.placed') =>
       on(
         type,
         name,

@@ -11,7 +11,8 @@ const IN_GROUP = 500
 
 it(`the CLI lists and redrives dead letters within 256 MB of memory (${TOTAL} dead letters, ${IN_GROUP} of them in one group)`, async () => {
   const provider = createProvider()
-  const drill = await openDrill({ shop: { handlers: [provider.handler('pay'), provider.handler('mail')] } })
+  const handlers = ['pay', 'mail'].map((name) => provider.handler(name, { maxAttempts: 1, onDeadLetter: 'continue' }))
+  const drill = await openDrill({ shop: { handlers } })
   const sequences = upTo(IN_GROUP / 2)
   for (const sequence of sequences)
     drill.send(bodyFor({ source: 'shop', key: `g${sequence}`, group: 'g', sequence }), 'shop/g')
@@ -42,12 +43,13 @@ it(`the CLI lists and redrives dead letters within 256 MB of memory (${TOTAL} de
   expect(listing.match(/│ dead /g)?.length).toEqual(TOTAL)
   expect(listing.includes('hidden')).toEqual(false)
 
+  // These messages have no outbox rows, so their order cannot be checked.
   provider.isDown = false
   const { id } = await drill.json('show shop --group g --sequence 123')
-  await measure(`redrive ${id} --handler shop/mail --yes`, 0)
+  await measure(`redrive ${id} --handler shop/mail --out-of-order --yes`, 0)
   await drill.run()
   expect(provider.done.splice(0)).toEqual(['mail g123'])
-  await measure('redrive --handler shop/pay --yes', 0)
+  await measure('redrive --handler shop/pay --out-of-order --yes', 0)
   await drill.run()
   expect(new Set(provider.done.filter((run) => run.startsWith('pay'))).size).toBe(TOTAL / 2)
   expect(provider.done).toHaveLength(TOTAL / 2)

@@ -26,7 +26,7 @@ export const eventOf = (type: string, order: Order, more: Partial<NewEvent> = {}
  * The handlers of the shop:
  *
  *     order.placed   → shop/charge, which holds its group → order.paid, without a key → shipping/prepare-parcel
- *     order.placed   → shop/confirm
+ *     order.placed   → shop/confirm, which only notifies
  *     order.reminder → shop/remind         a timer
  *     stock.check    → shop/check-stock    a recurring timer
  */
@@ -62,11 +62,10 @@ export function createApp(record: EffectRecord, now: () => number) {
     handler,
     stockCheck,
     charge: variant('order.placed', 'charge', {
-      onDeadLetter: 'hold',
       emits: ['order.paid'],
       followUps: (order) => [eventOf('order.paid', order, { source: 'billing' })],
     }),
-    confirm: variant('order.placed', 'confirm'),
+    confirm: variant('order.placed', 'confirm', { onDeadLetter: 'continue' }),
     remind: variant('order.reminder', 'remind'),
     checkStock: variant('stock.check', 'check-stock', {
       emits: ['stock.check'],
