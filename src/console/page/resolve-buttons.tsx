@@ -14,7 +14,7 @@ import { ActionButton, Command, useAbout } from './parts.tsx'
 
 type Action = 'redrive' | 'discard'
 type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
-type Plan = Omit<Resolved, 'spared'> & { readonly action: Action; readonly spared: readonly string[] }
+type Plan = Omit<Resolved, 'spared'> & { readonly action: Action; readonly spared: readonly string[]; readonly outOfOrder?: true }
 
 type ResolveProps = {
   readonly select: LetterSelection
@@ -41,6 +41,11 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
     plan.value = { ...found, action, spared }
   }
 
+  const planOutOfOrder = async (): Promise<void> => {
+    const found = await postAction<Resolved>('redrive', { select, dryRun: true, outOfOrder: true })
+    plan.value = { ...found, action: 'redrive', spared: [], outOfOrder: true }
+  }
+
   const planDiscard = (): Promise<void> => {
     const resting = select.ids.filter((id) => !onTheWay.includes(id))
     return resting.length > 0 ? dryRun('discard', resting, onTheWay) : dryRun('discard', select.ids)
@@ -54,7 +59,7 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
     <div class="buttons">
       <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>{' '}
       <ActionButton run={planDiscard}>Discard …</ActionButton>
-      {plan.value && <Confirm plan={plan.value} close={close} dryRun={dryRun} />}
+      {plan.value && <Confirm plan={plan.value} close={close} dryRun={dryRun} planOutOfOrder={planOutOfOrder} />}
     </div>
   )
 }
@@ -72,10 +77,12 @@ type ConfirmProps = {
   readonly plan: Plan
   readonly close: () => void
   readonly dryRun: (action: Action, ids: readonly string[]) => Promise<void>
+  readonly planOutOfOrder: () => Promise<void>
 }
 
-function Confirm({ plan, close, dryRun }: ConfirmProps) {
+function Confirm({ plan, close, dryRun, planOutOfOrder }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
+  const { kept, outOfOrder } = plan
   const letters = lettersText(planned, counts)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
     Object.entries(byState).map(([state, events]) => `${events} ${state} in ${handler}`),
@@ -86,7 +93,7 @@ function Confirm({ plan, close, dryRun }: ConfirmProps) {
 
     const [handler, ...others] = Object.keys(counts)
     const select = others.length === 0 ? { ids, handler } : { ids }
-    const { done } = await postAction<Resolved>(action, { select, reason })
+    const { done } = await postAction<Resolved>(action, { select, reason, outOfOrder })
     if (done < planned) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
     close()
   }
@@ -118,7 +125,13 @@ function Confirm({ plan, close, dryRun }: ConfirmProps) {
       {queuedBehind > 0 && (
         <p class="failure">An event of the same group waits in the queue. If it waits for this one, neither runs.</p>
       )}
-      {overtaken > 0 && (
+      {overtaken > 0 && !outOfOrder && (
+        <p class="failure">
+          Left alone: {pluralize(kept, 'event')}, because later events of the same group may have been handled.{' '}
+          <ActionButton run={planOutOfOrder}>Include, out of order</ActionButton>
+        </p>
+      )}
+      {overtaken > 0 && outOfOrder && (
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}
     </ConfirmDialog>

@@ -4,7 +4,7 @@ import type { PauseState } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
-import { holdText } from '../../ops/stored-messages/held-groups.ts'
+import { HOW_TO_RELEASE, holdText } from '../../ops/stored-messages/held-groups.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
 import { type PausedEvents, pausedText } from './paused-text.ts'
@@ -13,6 +13,7 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
  * Which lines of the status banner report failing and paused handlers?
  *
  *   1. One for each error. Handlers that fail with the same error probably share a cause, such as a service outage.
+ *      A handler that only waits behind another one's dead letter stands in that one's line.
  *   2. One for each handler whose failed events wait for its rate limit.
  *   3. One for all pauses with the same operator and reason.
  *
@@ -39,13 +40,25 @@ const NAMED_HOLDS = 5
 export function handlerLines(status: Status): readonly RankedLine[] {
   const entries = status.handlers.flatMap((handler) => entriesOf(handler, status.pauses))
   // An entry whose error is unknown gets a line of its own.
-  const byError = Map.groupBy(entries, ({ name, failure }) => failureKind(failure) || name)
+  const errorOf = ({ name, failure }: Entry): string => failureKind(failure) || name
+  const holdersFirst = entries.toSorted((a, b) => Number(isOnlyParked(a)) - Number(isOnlyParked(b)))
+  const byError = Map.groupBy(holdersFirst, (entry) => errorOf(holderOf(entry, entries, status) ?? entry))
 
   return [
     ...Array.from(byError.values(), (same) => errorLine(same, status)),
     ...rateLimitLines(status),
     ...pauseLines(status),
   ]
+}
+
+/** If all of the entry's events are parked, returns the entry with the dead letter that they wait for. */
+function holderOf(entry: Entry, entries: readonly Entry[], { holds }: Status): Entry | undefined {
+  const hold = isOnlyParked(entry) ? holds.find(({ handlers }) => handlers.includes(entry.name)) : undefined
+  return hold && entries.find(({ name, dead }) => name === hold.handler && dead > 0)
+}
+
+function isOnlyParked(entry: Entry): boolean {
+  return entry.dead === 0 && entry.parked > 0 && countRetries(entry) === 0
 }
 
 /** If a handler has both parts, `ofDead` describes its letters, and its `failure` and `since` describe its retries. */
@@ -90,6 +103,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): Ra
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText([entry])}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
       ...held.slice(0, NAMED_HOLDS).map(holdText),
+      ...(held.length > 0 ? [HOW_TO_RELEASE] : []),
     ],
     next: { screen: isDead ? '/dead-letters' : '/retries' },
     ...earliest([...entries, ...held]),

@@ -28,6 +28,7 @@ import {
   listNames,
   pauseHandler,
   redriveHeldGroup,
+  redriveOvertaken,
   separateOutput,
   showDeployedPause,
 } from './true-lists.ts'
@@ -76,6 +77,7 @@ const SCENES = [
   listNames,
   separateOutput,
   redriveHeldGroup,
+  redriveOvertaken,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

@@ -152,3 +152,23 @@ export async function redriveHeldGroup(page: Page, folder: string): Promise<void
   }
   say("a parked event's run and its error are in its own timeline")
 }
+
+const GOES_ON = `on('order.placed', 'ship', ({ key }) => {
+  if (key === 'old' && !existsSync('fixed')) throw permanentError('no truck')
+}, { onDeadLetter: 'continue' })`
+
+export async function redriveOvertaken(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, GOES_ON, `import { existsSync } from 'node:fs'`)
+  for (const key of ['old', 'new']) await shop.write({ key, group: 'ann' })
+  await page.getByRole('row', { name: 'new' }).locator('.handled').waitFor()
+  await open(page, 'Dead letters')
+
+  await shop.touch('fixed')
+  await press(page, 'Redrive …')
+  await shows(page, 'Send 0 dead letters again?')
+  await press(page, 'Include, out of order')
+  await shows(page, 'Send 1 dead letter again?')
+  await press(page, 'Redrive')
+  await shows(page, 'No dead letters.')
+  say('an overtaken dead letter is redriven only on request')
+}

@@ -68,6 +68,21 @@ it('the console reports 25 consumers failing with similar errors as one problem'
   expect(causes[0]?.failure).toEqual({ text: 'Error: request 0 timed out', example: 'c0/run-1' })
 })
 
+it("the console reports a handler that only waits in a held group with the dead letter's handler", () => {
+  const holds = [{ id: 'bad', handler: 'shop/pay', handlers: ['shop/mail'], since: at, parked: 2 }]
+  const handlers = [
+    handler('shop/mail', { parked: 2, failure: 'parked behind a dead letter of its group' }),
+    handler('shop/pay', { dead: 1, failure: 'Error: refused' }),
+  ]
+  expect(causesOf({ handlers, holds })).toMatchObject([
+    {
+      text: 'shop/pay and shop/mail: 1 dead, 2 parked, 1 held group',
+      failure: { text: 'Error: refused' },
+      details: expect.arrayContaining([expect.stringContaining('for shop/mail'), expect.stringMatching(/^To release/)]),
+    },
+  ])
+})
+
 it("the console reports a handler's dead letters and the groups they block as one problem", () => {
   const holds = ['a', 'b'].map((group) => ({
     source: 'shop',

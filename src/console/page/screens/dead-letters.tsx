@@ -6,6 +6,7 @@ import { failureKind } from '../../../ops/failure-kind.ts'
 import { pluralize } from '../../../ops/format.ts'
 import { stateNameInListing } from '../../../ops/state-names.ts'
 import type { DeadItem } from '../../../ops/stored-messages/dead-item.ts'
+import { HOW_TO_RELEASE } from '../../../ops/stored-messages/held-groups.ts'
 import { useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import {
@@ -68,14 +69,16 @@ function DeadLetters() {
       {status !== undefined && status.holds.length > 0 && (
         <section>
           <h2>Held groups</h2>
+          <p class="note">{HOW_TO_RELEASE}.</p>
           <Table
             rows={status.holds}
             keyOf={({ id, handler }) => `${handler} ${id}`}
             empty=""
             columns={{
               Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
-              Handler: ({ handler }) => <Name text={handler} />,
+              'Held by': ({ handler }) => <Name text={handler} />,
               Parked: ({ parked }) => pluralize(parked, 'event'),
+              'Handlers that wait': ({ handlers }) => <Name text={handlers.join(', ')} />,
               Since: ({ since }) => <Time at={since} />,
             }}
           />

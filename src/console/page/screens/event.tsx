@@ -82,7 +82,7 @@ function EventOf() {
             <h2>Timeline</h2>
             {event.waitsBehind?.map(({ id, handler, type: _, ...names }) => (
               <p key={`${id} ${handler}`}>
-                In {handler}, it waits behind {EventLink({ id, ...names })}.
+                It waits behind {EventLink({ id, ...names })}, in {handler}.
               </p>
             ))}
             {event.notAcceptedBy && <p class="failure">Not accepted by {event.notAcceptedBy.join(', ')}.</p>}
