@@ -14,7 +14,11 @@ import { ActionButton, Command, useAbout } from './parts.tsx'
 
 type Action = 'redrive' | 'discard'
 type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
-type Plan = Omit<Resolved, 'spared'> & { readonly action: Action; readonly spared: readonly string[]; readonly outOfOrder?: true }
+type Plan = Omit<Resolved, 'spared'> & {
+  readonly action: Action
+  readonly spared: readonly string[]
+  readonly outOfOrder?: true
+}
 
 type ResolveProps = {
   readonly select: LetterSelection

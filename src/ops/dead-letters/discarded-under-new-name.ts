@@ -56,7 +56,7 @@ export function createDiscardCheck(from: string, as: string, unchecked: SkippedC
         ? ' A held group cannot be replayed, so its parked events run first: let this redrive release them, and add --out-of-order when you repeat it.'
         : ''
       return [
-        `${pluralize(ids.length, 'event stays', 'events stay')} under ${from}, because ${as} has discarded and would drop ${ids.length === 1 ? 'it' : 'them'}: ${listGroups(ids, maxIds)}. To run such an event, pass its id to \`replay\` with --handler ${shellQuote(as)} --with-discarded, and repeat this redrive once it is handled.${held}${pages} If you do not need it, or finish it by hand because the outbox table does not have it, pass its id to \`discard\` with --handler ${shellQuote(from)}.`,
+        `${pluralize(ids.length, 'event stays', 'events stay')} under ${from}, because ${as} has discarded and would drop ${ids.length === 1 ? 'it' : 'them'}: ${listGroups(ids, maxIds)}. To run such an event, pass its id to \`replay\` with --handler ${shellQuote(as)} --with-discarded --force, and repeat this redrive once it is handled.${held}${pages} If you do not need it, or finish it by hand because the outbox table does not have it, pass its id to \`discard\` with --handler ${shellQuote(from)}.`,
       ]
     },
   }

@@ -75,7 +75,12 @@ it('after the entry for the dead-letter alarm, nothing is paused, and old and ne
 it('`redrive` can select a dead letter that is behind ten others in a FIFO DLQ', async () => {
   const provider = createProvider()
   const drill = await openDrill({
-    shop: { handlers: [provider.handler('pay'), provider.handler('mail', { maxAttempts: 1, onDeadLetter: 'continue' }, 'mail')] },
+    shop: {
+      handlers: [
+        provider.handler('pay'),
+        provider.handler('mail', { maxAttempts: 1, onDeadLetter: 'continue' }, 'mail'),
+      ],
+    },
   })
   for (const n of upTo(11)) await drill.write({ key: `${n}`, group: 'g', ...(n < 11 && { type: 'mail' }) })
   await drill.run()

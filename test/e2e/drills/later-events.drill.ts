@@ -153,7 +153,9 @@ it('if the handlers only set values, a replay to all that write the item restore
     if (isBroken) throw permanentError('a bug')
     Object.assign(profile, data)
   }
-  const incident = await openIncident({ handlers: [on('updated', 'profile', update, CONTINUE), on('moved', 'address', update)] })
+  const incident = await openIncident({
+    handlers: [on('updated', 'profile', update, CONTINUE), on('moved', 'address', update)],
+  })
   await incident.publish('updated', { name: 'Ann', city: 'Oslo' })
   isBroken = false
   await incident.publish('moved', { city: 'Rome' })
@@ -168,10 +170,15 @@ it('if the handlers only set values, a replay to all that write the item restore
 it('if only a fee is missing, a discard and a manual charge end at the fee, and the mail is still sent', async () => {
   const hotel = createHotel('only what was charged')
   const mails: string[] = []
-  const mail = on('canceled', 'mail', ({ type }) => {
-    if (hotel.isBroken) throw permanentError('a bug')
-    mails.push(type)
-  }, CONTINUE)
+  const mail = on(
+    'canceled',
+    'mail',
+    ({ type }) => {
+      if (hotel.isBroken) throw permanentError('a bug')
+      mails.push(type)
+    },
+    CONTINUE,
+  )
   const incident = await openIncident({ handlers: [...hotel.handlers, mail] })
   const booked = await incident.publish('booked', 100)
   await incident.publish('canceled', 80)

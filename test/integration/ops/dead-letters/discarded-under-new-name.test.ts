@@ -79,7 +79,7 @@ describe.each<[string, Options]>([
     const isHeld = options.handler === undefined
     expect(warnings.join().includes('A held group cannot be replayed')).toBe(isHeld)
     if (isHeld) await redrive(shop.system, BACK).then(() => shop.run(HOUR))
-    await replay(shop.system, { ...ANN, events: [{ id }], handlers: ['c/pay'], withDiscarded: true })
+    await replay(shop.system, { ...ANN, events: [{ id }], handlers: ['c/pay'], withDiscarded: true, force: true })
     await shop.run(HOUR)
     const again = await redrive(shop.system, { ...BACK, outOfOrder: isHeld })
     expect(again).toMatchObject({ done: isHeld ? 1 : 3, left: 0 })
