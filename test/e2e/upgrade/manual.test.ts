@@ -82,7 +82,9 @@ it("the last release's examples compile and pass their tests, but for the announ
   const config = { extends: './minimal/tsconfig.json', include: names }
   writeFileSync(join(examples, 'tsconfig.json'), JSON.stringify(config))
   const errors = await node([join(ROOT, 'node_modules/typescript/bin/tsc'), '--pretty', 'false'], examples)
-  for (const error of errors.split(/\n(?=\S)/)) if (error !== '') failures.set(error.split('\n')[0] ?? '', error)
+  // This checkout's sources need its own compiler settings. Users get only their declarations.
+  const inExamples = errors.split(/\n(?=\S)/).filter((error) => error !== '' && !error.startsWith('../'))
+  for (const error of inExamples) failures.set(error.split('\n')[0] ?? '', error)
 
   for (const name of names) {
     const printed = await node(['--test', '--test-reporter=tap'], join(examples, name))
