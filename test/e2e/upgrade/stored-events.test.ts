@@ -284,7 +284,7 @@ describe.each(changesSince('0.1.0-first-build'))('%s', (_, change) => {
   })
 
   it('events with hashed ids are not handled twice if a later release has already run them', async () => {
-    const { now, finished, runs } = await takeOver(change, {
+    const { now, system, finished, runs } = await takeOver(change, {
       name: 'two upgrades',
       play: async ({ old, deploy, troubles }) => {
         const second = await deploy('0.1.0-second-build')
@@ -297,7 +297,8 @@ describe.each(changesSince('0.1.0-first-build'))('%s', (_, change) => {
       },
     })
     const shipped = finished('ship')
-    await now.redrive()
+    // The message of `dead` has a group other than its id, so `redrive` cannot tell whether it was overtaken.
+    await now.api.redrive(system, { select: { all: true }, by: 'test', outOfOrder: true })
     await now.deliver()
     expect(finished('mail').sort()).toEqual(['dead', 'failed', 'twice'])
     expect(finished('ship')).toEqual(shipped)
