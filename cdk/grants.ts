@@ -75,6 +75,8 @@ export const ACTIONS = {
     'dynamodb:UpdateItem',
   ],
   send: ['sqs:SendMessage'],
+  // The consumer sends a dead letter that holds its group to the DLQ again if that is empty.
+  keepAlarmOn: ['sqs:GetQueueAttributes', 'sqs:SendMessage'],
   publish: ['sns:Publish'],
   receive: ['sqs:ChangeMessageVisibility', 'sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage'],
   hints: ['sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage', 'sqs:SendMessage'],

@@ -56,6 +56,8 @@ export function createVerifier({
       { until, queueUrls: queuesOf(parameters, outbox) },
     )
 
+    telemetry.count('heldGroups', report.heldGroups)
+
     // A ledger that nobody has granted would keep the alarm on, which hides real losses. `status` still names it.
     const ungranted = ungrantedQueuesOf(parameters, outbox)
     const expected = consumers.filter(({ queueUrl }) => ungranted.includes(queueUrl)).map(deniedText)

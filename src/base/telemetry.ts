@@ -105,6 +105,11 @@ export const METRICS = {
    * days.
    */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
+  /**
+   * The groups that wait behind a dead letter, in all consumers that the verifier checks. With more than 5,000 dead
+   * letters and parked events, it is a lower bound.
+   */
+  heldGroups: { name: 'HeldGroups', unit: 'Count', gauge: true },
   // Metrics of a consumer
   /** Events that a handler has finished. */
   handled: { name: 'Handled', unit: 'Count' },

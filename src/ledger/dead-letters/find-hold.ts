@@ -4,13 +4,14 @@ import {
   handlerHoldId,
   holdKey,
   type Item,
+  type ItemKey,
   type LedgerTable,
   ledgerRowKey,
   parseHold,
   sharedHoldId,
   tombstoneKey,
 } from '../format/items.ts'
-import { type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
+import { type LedgerKey, type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
 import type { Letter } from '../format/letter.ts'
 import { isTombstone, readHold, readItems } from '../store/dynamo-reads.ts'
 import { changeHold, type ItemChange, KEEP_SECONDS, toSeconds } from '../store/dynamo-transactions.ts'
@@ -40,6 +41,8 @@ export type RowAndHold = LetterRequest & {
 }
 
 type Pointer = { readonly via?: string; readonly expires?: number }
+
+type Check = { readonly key: ItemKey; readonly isFree: (item: Item) => boolean }
 
 const isEmpty = ({ head, tail }: Hold): boolean => head >= tail
 
@@ -83,24 +86,28 @@ function toPointer(
   return [{ ...change, set: { ...change.set, via: hold.id } }]
 }
 
-/**
- * Tells for each group whether a new event of the handlers `names` would find no hold. It takes one request, so it
- * does not follow a pointer to another hold, and answers false there.
- */
-export async function areFree(
-  table: LedgerTable,
-  groups: readonly (MessageGroup & { readonly names: readonly string[] })[],
-): Promise<readonly boolean[]> {
-  const asked = groups.map(({ names, ...group }) =>
-    names.map((name) => ({ sharedId: sharedHoldId(name, group), ownId: handlerHoldId(name, group.groupId) })),
-  )
-  const ids = asked.flat().flatMap(({ sharedId, ownId }) => [sharedId, ownId])
-  const read = await readItems(table, ids.map(holdKey))
-  const items = new Map<string, Item | undefined>(ids.map((id, n) => [id, read[n]]))
+/** What a batch has for one group: the handlers that hold, and the rows of the events that SQS has delivered before. */
+export type GroupInBatch = MessageGroup & { readonly names: readonly string[]; readonly rows: readonly LedgerKey[] }
 
-  const isFree = (id: string, sharedId: string): boolean => {
-    const { via = sharedId }: Pointer = items.get(id) ?? {}
-    return via === sharedId && isEmpty(parseHold(id, items.get(id)))
-  }
-  return asked.map((some) => some.every(({ sharedId, ownId }) => isFree(sharedId, sharedId) && isFree(ownId, sharedId)))
+/**
+ * Tells for each group whether {@link findHold} would find only empty holds. It takes one request, so it does not follow
+ * a pointer to another hold, and answers false there.
+ */
+export async function areFree(table: LedgerTable, groups: readonly GroupInBatch[]): Promise<readonly boolean[]> {
+  const checks = groups.map(({ names, rows, ...group }): Check[] => [
+    ...names.flatMap((name) => {
+      const sharedId = sharedHoldId(name, group)
+      return [sharedId, handlerHoldId(name, group.groupId)].map((id) => ({
+        key: holdKey(id),
+        isFree: (item: Item) => (item['via'] ?? sharedId) === sharedId && isEmpty(parseHold(id, item)),
+      }))
+    }),
+    ...rows.map((row) => ({ key: ledgerRowKey(row), isFree: (item: Item) => item['position'] === undefined })),
+  ])
+
+  const all = checks.flat()
+  const keys = all.map(({ key }) => key)
+  const items = await readItems(table, keys)
+  const failed = new Set(all.filter(({ isFree }, n) => !isFree(items[n] ?? {})))
+  return checks.map((some) => !some.some((check) => failed.has(check)))
 }

@@ -20,6 +20,8 @@ export type VerifierState = {
   readonly last?: Pick<Findings, 'checked' | 'waiting' | 'unknown'> & {
     /** How many deliveries the run looked up in a ledger. Absent in some stored results. */
     readonly lookedUp?: number
+    /** Set if the run has met a held group. */
+    readonly sawHold?: true
     readonly began: number
     readonly ended: number
     readonly unchecked: readonly string[]

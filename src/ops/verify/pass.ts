@@ -8,6 +8,7 @@ import type { CheckedSystem } from '../system.ts'
 import { createLetterCheck } from './check-letters.ts'
 import { createRowCheck } from './check-rows.ts'
 import type { Loss, VerifyContext } from './context.ts'
+import { checkedLedgers, holdOfEntry } from './count-holds.ts'
 import { type GroupScanState, newGroupScanState } from './count-rows.ts'
 import { addNote, addUnchecked, emptyTally, type VerifyTally } from './findings.ts'
 import type { GroupSearches } from './look-ahead.ts'
@@ -26,6 +27,8 @@ export type VerifyPass = {
    * or `true` once it has read them all.
    */
   readonly letters: Record<string, string | true>
+  /** Set once the run has met a held group among the dead letters. */
+  sawHold?: true
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
   readonly lane: GroupScanState
@@ -84,8 +87,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
   // Check the dead letters in the ledgers, and the events waiting behind them, before scanning the outbox. Some of them
   // are so old that their outbox rows have expired. They come first in their groups, so a repair must resend them
   // first.
-  const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
-  for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
+  for (const [name, ledger] of checkedLedgers(check)) {
     const after = pass.letters[name]
     if (after === true) continue
 
@@ -94,6 +96,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
       if (signal?.aborted) break
       const count = await checkLetter(entry)
       pass.letters[name] = entry.cursor
+      if (holdOfEntry(entry) !== undefined) pass.sawHold = true
       await endStep(1, count(pass.tally))
     }
 

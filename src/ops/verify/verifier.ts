@@ -1,6 +1,7 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { createVerifyContext, type VerifyContext } from './context.ts'
+import { countHolds, type HoldCount } from './count-holds.ts'
 import {
   readVerifierState,
   readWholeState,
@@ -30,7 +31,7 @@ import {
  *   running   the scan in progress: its position and totals (`pass`), and the new losses that it has `found`
  *   last      the result of the last complete scan
  *
- * Each invocation takes these steps:
+ * Each invocation counts the held groups, and then takes these steps:
  *
  *   1. Recheck the listed losses in the ledgers, and drop those that are resolved.
  *   2. Begin a scan, if one is due and none is running.
@@ -53,6 +54,8 @@ export type VerifierRun = {
 export type VerifierReport = {
   readonly unaccounted: number
   readonly unchecked: readonly string[]
+  /** How many groups are held. With very many dead letters, this is a lower bound. */
+  readonly heldGroups: number
   /** How many outbox rows and ledger GSI items the current scan has read. Absent if no scan is in progress. */
   readonly seen?: number | undefined
   /** True if the verifier has not completed a run for two days. */
@@ -82,6 +85,7 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   const context = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const check = { ...context, until }
 
+  const holds = await countHolds(check)
   const state = await recheckAndBeginScan(check, initial.state)
   const isUnchanged = JSON.stringify(state) === JSON.stringify(initial.state)
 
@@ -93,7 +97,7 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   }
 
   const latest = saved ?? (await readVerifierState(system)) ?? initial
-  return reportOf(latest.state, clock.now())
+  return reportOf(latest.state, holds, clock.now())
 }
 
 /** Steps 1 and 2. */
@@ -166,7 +170,7 @@ async function concludeScan(check: VerifyContext, state: VerifierState, { pass, 
   const findings = findingsOf(pass.tally)
   const wasDenied = findings.unchecked !== undefined && Boolean(findings.unknownBecause?.denied)
   const merged = mergeLosses(check, state.losses, found, wasDenied)
-  const last = summaryOf(check, findings, pass.began)
+  const last = { ...summaryOf(check, findings, pass.began), ...(pass.sawHold && { sawHold: pass.sawHold }) }
 
   const { open: remaining, isUndecided } = await recheckLosses(check, merged.listed, MAX_EVENTS)
   if (!isUndecided)
@@ -205,10 +209,12 @@ function accessFingerprint({ recipients }: VerifyContext): string {
     .join()
 }
 
-function reportOf(state: VerifierState, now: number): VerifierReport {
+function reportOf(state: VerifierState, holds: HoldCount, now: number): VerifierReport {
   const { losses, last, running } = state
   const unchecked = last?.unchecked ?? []
-  return { unaccounted: totalOf(losses), unchecked, seen: running?.pass.seen, isLate: isLate(state, now) }
+  // Only the daily scan reads all dead letters, so it may know of a hold that the count has not reached.
+  const heldGroups = Math.max(holds.groups, !holds.isWhole && last?.sawHold ? 1 : 0)
+  return { unaccounted: totalOf(losses), unchecked, heldGroups, seen: running?.pass.seen, isLate: isLate(state, now) }
 }
 
 /** Whether the verifier has not completed a scan for two days. */

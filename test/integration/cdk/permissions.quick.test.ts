@@ -58,7 +58,7 @@ describe('permissions', () => {
       `Allow ${LEDGER} on OutboxOrdersLedger.Arn`,
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
       `Allow ${CONSUME} on OutboxOrdersQueue.Arn`,
-      'Allow sqs:SendMessage on OutboxOrdersDeadLetterQueue.Arn',
+      'Allow sqs:GetQueueAttributes, sqs:SendMessage on OutboxOrdersDeadLetterQueue.Arn',
     ])
     expect(may('ParcelsHandlerServiceRole')).toEqual([
       `Allow ${LEDGER} on ParcelsLedger.Arn`,

@@ -138,11 +138,16 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
     tableName: aws.ledgerTable,
   })
   await ledger.letters?.raiseAlarm?.({ id: 'a dead letter without a copy', name: 'shop/pay' })
+  // Only a hold that lasts for hours needs these two requests.
+  const ownQueue = createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl })
+  const body = JSON.stringify({ ...EVENT, specversion: '1.0', id: 'parked' })
+  await ownQueue.send?.(queue.arn, { body, groupId: 'held', deduplicationId: 'parked', attributes: {} })
+  await ownQueue.hasDeadLetters?.()
   const consumer = createConsumer({
     name: 'shop',
     handlers: [on('order.placed', 'ship', () => {}), on('refused', 'note', () => {}), dies],
     ledger,
-    queue: createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl }),
+    queue: ownQueue,
   })
   const source = aws.startConsumer({ queue, consumer })
   await aws.idle()

@@ -35,7 +35,7 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a scheduled `verify` function and three alarms, without changing other resources', () => {
+  it('adds a scheduled `verify` function and four alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
     // The consumer's parameter only says that it has the grant.
     expect(JSON.parse(JSON.stringify(after).replace(',\\"verifiable\\":true', ''))).toMatchObject(before)
@@ -43,6 +43,7 @@ describe('TransactionalOutbox with `verify: true`', () => {
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
       'OutboxAlarmsVerifierLate',
+      'OutboxAlarmsHeldGroups',
       'OutboxAlarmsUntracedRows',
     ])
     expect(JSON.stringify(before)).not.toMatch(/verif/i)

@@ -240,6 +240,24 @@ describe('a held group is released', () => {
   })
 })
 
+it.each([
+  ['groups', 10, 1],
+  ['parked events', 1, 10],
+])('releasing ten times the %s takes at most 11 times the requests', async (_, groups, events) => {
+  const requestsFor = async (groups: number, events: number): Promise<number> => {
+    const shop = openWiredShop({ names: ['mail', 'ship'] })
+    shop.failOnly(...upTo(groups).map((group) => `mail ${group}-1`))
+    for (const group of upTo(groups)) await shop.order(upTo(events + 1).map((n) => `${group}-${n}`), `g${group}`)
+    shop.fix()
+    shop.consumer.requests.length = 0
+    await redrive(shop.system, ALL)
+    await shop.run()
+    expect(shop.done).toHaveLength(2 * groups * (events + 1))
+    return shop.consumer.requests.length + shop.operator.requests.length
+  }
+  expect(await requestsFor(2 * groups, 5 * events)).toBeLessThanOrEqual(11 * (await requestsFor(2, 5)))
+})
+
 describe('`redrive --as` for a held group', () => {
   const rename = (shop: WiredShop, ids?: string[]) =>
     redrive(shop.system, { ...ANN, as: 'c/post', select: { handler: 'c/mail', ...(ids && { ids }) } })

@@ -51,18 +51,13 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     await site.redrive()
     await site.useUpReceives(940)
     await site.pass(30 * MINUTE)
-    expect(site.dead()).toMatchObject([
-      { event: { sequence: site.effects.length + 1 }, failure: expect.stringContaining('received 950 times') },
-    ])
-    const { items } = await site.operate((system) => ops.listDeadLetters(system))
-    expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
-    await site.redrive()
-    await site.pass(30 * MINUTE)
+    expect(site.dead()).toEqual([])
+    expect(site.deadLetters.depth().visible).toBe(0)
     expect(site.effects).toEqual(upTo(parked).map((n) => `h g${n}`))
     expect(site.violations).toEqual([])
   })
 
-  it('loses none of 1,300 redriven events in one rate-limited group', async () => {
+  it('runs all 1,300 parked events of a rate-limited group after one redrive', async () => {
     let isBroken = true
     const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
     const site = open(() => isBroken && fail(permanentError('no')), options)
@@ -71,9 +66,6 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     isBroken = false
     await site.redrive()
     await site.pass(90 * MINUTE)
-    expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
-    await site.redrive()
-    await site.pass(30 * MINUTE)
     expect(site.effects).toEqual(upTo(1300).map((n) => `h g${n}`))
     expect(site.dead()).toEqual([])
     expect(site.violations).toEqual([])

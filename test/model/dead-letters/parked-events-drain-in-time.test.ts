@@ -1,7 +1,8 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
 import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
@@ -44,4 +45,45 @@ it("repeated `retryLater` calls in a redriven group are slowed down to stay belo
   // own run count, the 12 events would use 1,068 more in half an hour.
   expect(shop.runs.length - before).toBeGreaterThan(300)
   expect(shop.runs.length - before).toBeLessThan(600)
+})
+
+describe('a release that outlasts its message', () => {
+  /** Each of the three events waits once. The message has used up most of its receives or of its retention. */
+  async function openWorn(wear: 'receives' | 'retention') {
+    const { shop, release } = await openHeld(3)
+    const told = new Set<unknown>()
+    shop.handle = ({ event: { key } }) => {
+      if (key === '1' || told.has(key)) return
+      told.add(key)
+      throw retryLater({ seconds: 60 })
+    }
+    await release()
+    if (wear === 'retention') shop.skip(13.5 * DAY)
+    else for (const _ of upTo(949)) shop.queue.receive(1, 0)
+    shop.skip(1000)
+    return shop
+  }
+
+  it.each(['receives', 'retention'] as const)('continues in a new message at the end of its %s', async (wear) => {
+    const shop = await openWorn(wear)
+    await shop.run(6 * HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+  })
+
+  it('stops with a dead letter, and names the permission, if the role may not send to its own queue', async () => {
+    const shop = await openWorn('receives')
+    shop.consumer.always(asks('SendMessage', `${shop.queue.url}"`), refused('AccessDenied'))
+    await shop.run(HOUR)
+    expect(await shop.listed()).toEqual(['2 dead', '3 parked'])
+    expect(JSON.stringify(shop.logs)).toContain('allow sqs:SendMessage on the queue')
+  })
+
+  it('ends in a dead letter if one event uses up a whole message', async () => {
+    const { shop, release } = await openHeld(3)
+    shop.handle = ({ event }) => event.key === '1' || Promise.reject(retryLater({ seconds: 86_400 }))
+    await release()
+    shop.skip(1000)
+    await shop.run(30 * DAY)
+    expect(await shop.listed()).toEqual(['2 dead', '3 parked'])
+  })
 })

@@ -79,7 +79,7 @@ function checkNothingElse({ observations, data, ledger }: World): void {
     if (!known.has(id))
       observations.violation(`a handler called the external service for event ${id}, which no producer committed`)
   for (const item of withoutManifests(ledger.items()))
-    if (!known.has(item.pk?.S ?? ''))
+    if (!known.has(item.pk?.S ?? '') && !item.pk?.S?.startsWith('hold '))
       observations.violation(`the ledger has a row for event ${item.pk?.S}, which no producer committed`)
   for (const item of data.items()) {
     const [kind, id = ''] = (item.pk?.S ?? '').split(' ')

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { type LedgerRow, NEVER_DUE, NEVER_EXPIRES, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
-import { isDead, isFirstClaim, isGivenUp } from '../../../src/ledger/format/state.ts'
+import { isDead, isFirstClaim, isGivenUp, openState } from '../../../src/ledger/format/state.ts'
 import type { Table } from '../simulator/dynamo.ts'
 import { count, type Observations, roundKey } from './observations.ts'
 import { MAX_ATTEMPTS } from './plan.ts'
@@ -46,6 +46,13 @@ export function watchLedger(table: Table, observations: Observations, { skew, na
         wrong('a claim was withdrawn, which only its owner may do, and only for the first claim of a row')
       if (after.openKey !== undefined || after.expires * 1000 > at + skew)
         wrong('a withdrawn claim must look like a missing row, but it is still in the index or has not expired')
+      return
+    }
+    if (after.token !== before?.token && after.position !== undefined && after.status === 'failed') {
+      const isSameRound = before !== undefined && before.token !== WITHDRAWN && before.round === after.round
+      if (after.round < (before?.round ?? 0)) wrong('parking lowered the round')
+      if (isSameRound ? after.attempts !== before.attempts : openState(after) !== 'parked' || after.attempts > 0)
+        wrong('parking must keep the attempts of a round, and begin a new round with none')
       return
     }
     const isClaim = after.token !== before?.token

@@ -35,7 +35,7 @@ async function loseMessage(shop: Shop, routed: readonly string[]) {
   return [before, await invoke()]
 }
 
-const HEALTHY = { unaccounted: 0, unchecked: [], isLate: false }
+const HEALTHY = { unaccounted: 0, unchecked: [], heldGroups: 0, isLate: false }
 
 it.each(SEEDS)('the verifier reports a lost event, but no retry or dead letter (seed %i)', async (seed) => {
   expect(await loseMessage(openShop(seed), ['shop', 'shipping'])).toEqual([HEALTHY, { ...HEALTHY, unaccounted: 1 }])

@@ -1,0 +1,252 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../../src/cli/demo/chance.ts'
+import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
+import * as ops from '../../../src/ops/index.ts'
+import { runVerifier } from '../../../src/ops/verify/verifier.ts'
+import { seeds } from '../../model/runs.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { LAST_RELEASE, load, type Untyped } from '../../support/project/released.ts'
+import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { upTo } from '../../support/up-to.ts'
+
+/* Release 0.16.6 holds a group only with `'hold'`, and then for each handler on its own. */
+
+const api: Untyped = await load(LAST_RELEASE, 'src/index.ts', 'src/consumer/index.ts')
+const oldOps: typeof ops = await load(LAST_RELEASE, 'src/ops/index.ts')
+
+const ALL = { ...ANN, select: { all: true } } as const
+const HOLD = { onDeadLetter: 'hold' } as const
+const names = ['mail', 'ship']
+
+const doneBy = ({ done }: WiredShop, name: string): number[] =>
+  done.filter((run) => run.startsWith(`${name} `)).map((run) => Number(run.split(' ')[1]))
+
+async function heldGroups({ system, clock, queue }: WiredShop): Promise<number> {
+  return (await runVerifier(system, { until: clock.now() + MINUTE, queueUrls: [queue.url] })).heldGroups
+}
+
+/** The events 1 to 5 of one group, of which the first has died in `mail`. The handler is fixed. */
+async function openHeld(deployment: Parameters<WiredShop['deploy']>[0] = {}) {
+  const shop = openWiredShop({ names })
+  shop.deploy(deployment)
+  shop.failOnly('mail 1')
+  const ids = await shop.order(upTo(5), 'g')
+  shop.fix()
+  return { shop, ids, head: { ...WHY, select: { ids: [ids[0]] } } }
+}
+
+describe('a hold of the last release', () => {
+  it.each([{}, HOLD])('keeps its one handler, and is released whole and in order with %o', async (handler) => {
+    const { shop, head } = await openHeld({ api, handler: HOLD })
+    shop.deploy({ handler })
+    await shop.order([6], 'g')
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([[], upTo(6)])
+    expect(await heldGroups(shop)).toBe(1)
+
+    await ops.redrive(shop.system, head)
+    await shop.order([7], 'g')
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(7), upTo(7)])
+    expect(shop.rows.items().filter(({ expires }) => Number(expires?.N) === NEVER_EXPIRES)).toEqual([])
+
+    shop.failOnly('mail 8')
+    await shop.order([8, 9], 'g')
+    expect(doneBy(shop, 'ship')).toEqual(upTo(8))
+  })
+
+  it('is released by a discard', async () => {
+    const { shop, head } = await openHeld({ api, handler: HOLD })
+    shop.deploy()
+    await ops.discard(shop.system, head)
+    await shop.run()
+    expect(doneBy(shop, 'mail')).toEqual([2, 3, 4, 5])
+  })
+
+  it('moves to a new name with `redrive --as`, and leaves nothing', async () => {
+    const { shop } = await openHeld({ api, handler: HOLD })
+    shop.deploy({ names: ['post', 'ship'] })
+    await ops.redrive(shop.system, { ...ANN, as: 'c/post', select: { handler: 'c/mail' } })
+    await shop.order([6], 'g')
+    expect(doneBy(shop, 'post')).toEqual(upTo(6))
+    expect(shop.rows.items().filter(({ expires }) => Number(expires?.N) === NEVER_EXPIRES)).toEqual([])
+  })
+})
+
+it('dead letters of the last release hold nothing, and are redriven in order', async () => {
+  const shop = openWiredShop()
+  shop.deploy({ api })
+  await shop.order([1, 2], 'g')
+  shop.deploy()
+  expect(await heldGroups(shop)).toBe(0)
+  await shop.order([3, 4], 'g')
+  shop.fix()
+  await ops.redrive(shop.system, ALL)
+  await shop.run()
+  expect(doneBy(shop, 'pay')).toEqual(upTo(4))
+})
+
+describe('a command of the last release does not damage a new hold:', () => {
+  type Held = Awaited<ReturnType<typeof openHeld>>
+  const replay = { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], onEstimate: () => true }
+  const erase = { ...ANN, undelivered: true, onEstimate: () => true }
+  const withoutFirst = [2, 3, 4, 5]
+
+  it.each<[string, (held: Held) => Promise<unknown>, number[], number[]]>([
+    ['redrive --all', ({ shop }) => oldOps.redrive(shop.system, ALL), upTo(5), upTo(5)],
+    ['redrive by id', ({ shop, head }) => oldOps.redrive(shop.system, head), upTo(5), upTo(5)],
+    ['discard', ({ shop, head }) => oldOps.discard(shop.system, head), withoutFirst, upTo(5)],
+    [
+      'discard --parked',
+      ({ shop }) => oldOps.discard(shop.system, { ...WHY, parked: true, select: { handler: 'c/mail' } }),
+      [],
+      upTo(5),
+    ],
+    [
+      'discard --related',
+      ({ shop, ids }) => oldOps.discardRelated(shop.system, { id: ids[2] }, WHY),
+      [1, 2, 4, 5],
+      [1, 2, 4, 5],
+    ],
+    ['forget', ({ shop, ids }) => oldOps.forget(shop.system, { id: ids[0] }, erase), withoutFirst, upTo(5)],
+    ['replay --missing', ({ shop }) => oldOps.replay(shop.system, { ...replay, missing: true }), upTo(5), upTo(5)],
+    [
+      'verify --repair',
+      ({ shop }) => oldOps.verify(shop.system, { afterSeconds: 0, repair: ANN, onEstimate: () => true }),
+      upTo(5),
+      upTo(5),
+    ],
+  ])('%s', async (_, command, mail, ship) => {
+    const held = await openHeld()
+    const { shop } = held
+    shop.skip(MINUTE)
+    await command(held)
+    await shop.run(HOUR)
+    expect(await heldGroups(shop)).toBe((await shop.listed()).length === 0 ? 0 : 1)
+
+    await ops.redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([mail, ship])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it('replay, after which the newest event still runs last', async () => {
+    const { shop } = await openHeld()
+    shop.skip(MINUTE)
+    await oldOps.replay(shop.system, replay)
+    await shop.run(HOUR)
+    await ops.redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship').slice(-5)]).toEqual([upTo(5), upTo(5)])
+  })
+
+  it.each(['all events', 'one id'])('redrive --as for %s', async (how) => {
+    const { shop, ids } = await openHeld()
+    shop.deploy({ names: ['post', 'ship'] })
+    const rename = { ...ANN, as: 'c/post', select: { handler: 'c/mail' } }
+    await oldOps.redrive(shop.system, { ...rename, select: { ...rename.select, ...(how === 'one id' && { ids: [ids[0]] }) } })
+    await shop.run(HOUR)
+
+    await ops.redrive(shop.system, rename)
+    await shop.run(HOUR)
+    expect([doneBy(shop, 'post'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
+    expect(await shop.listed()).toEqual([])
+  })
+})
+
+describe.each([{}, HOLD])('a consumer of the last release with %o', (handler) => {
+  it('leaves the alarm on if a redrive by id reaches it', async () => {
+    const { shop, head } = await openHeld()
+    shop.deploy({ api, handler })
+    await ops.redrive(shop.system, head)
+    await shop.run(HOUR)
+    expect(doneBy(shop, 'mail')).toEqual([1])
+    expect(await heldGroups(shop)).toBe(1)
+
+    shop.deploy()
+    await shop.order([6], 'g')
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(6), upTo(6)])
+  })
+
+  it('runs all parked events after a rollback and `redrive --all`', async () => {
+    const { shop } = await openHeld()
+    shop.deploy({ api, handler })
+    await oldOps.redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
+    expect(await shop.listed()).toEqual([])
+  })
+
+  it.each(seeds(20))('loses and doubles nothing beside a current one, with commands of both (seed %i)', async (seed) => {
+    const random = seededRandom(seed)
+    const shop = openWiredShop({ names, handler })
+    shop.handle = (run) => random() < 0.25 && fail(run)
+    for (const key of upTo(30)) {
+      await shop.write({ key: String(key), group: random() < 0.7 ? 'g' : 'h' })
+      await shop.relayPending()
+      const select = random() < 0.5 ? ALL.select : { handler: random() < 0.5 ? 'c/mail' : 'c/ship' }
+      if (random() < 0.3) await (random() < 0.5 ? oldOps : ops).redrive(shop.system, { ...ANN, select })
+      shop.deploy(random() < 0.5 ? { api } : {})
+      await shop.deliver(3)
+      shop.skip(2000)
+    }
+
+    shop.deploy()
+    shop.fix()
+    await shop.run(HOUR)
+    await ops.redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    for (const name of names) expect(doneBy(shop, name).sort((a, b) => a - b)).toEqual(upTo(30))
+    expect(await shop.listed()).toEqual([])
+  })
+})
+
+describe('beside the last release', () => {
+  const LATENCY_MS = 5
+
+  /** Measures one batch of ten healthy events. Each read and write here is of one small item, and costs one unit. */
+  async function measure(deployment: Parameters<WiredShop['deploy']>[0], groups: number) {
+    const shop = openWiredShop(deployment)
+    shop.fix()
+    await shop.order(['warm'], 'warm')
+    for (const key of upTo(10)) await shop.write({ key: String(key), group: `g${key % groups}` })
+    await shop.relayPending()
+    shop.consumer.requests.length = 0
+    shop.consumer.always(
+      () => true,
+      async (send) => {
+        const end = shop.clock.now() + LATENCY_MS
+        await nextTurn()
+        shop.skip(Math.max(0, end - shop.clock.now()))
+        return send()
+      },
+    )
+
+    const begun = shop.clock.now()
+    await shop.deliver()
+    const { requests } = shop.consumer
+    const sum = (count: (input: Untyped) => number | undefined): number =>
+      requests.reduce((total, { input }) => total + (count(input) ?? 0), 0)
+    return {
+      requests: requests.length,
+      readUnits: sum(({ RequestItems }) => RequestItems?.[shop.ledgerTable].Keys.length),
+      writeUnits: sum(({ Statements, TransactItems }) => Statements?.length ?? 2 * (TransactItems?.length ?? 0)),
+      ms: shop.clock.now() - begun,
+    }
+  }
+
+  it.each([
+    [1, 1],
+    [1, 3],
+    [10, 1],
+    [10, 3],
+  ])('a healthy batch of %i groups and %i handlers takes one more read, and no more time', async (groups, handlers) => {
+    const deployment = { names: upTo(handlers).map((n) => `h${n}`) }
+    const before = await measure({ ...deployment, api }, groups)
+    const now = await measure(deployment, groups)
+    expect(now).toEqual({
+      ...before,
+      requests: before.requests + 1,
+      readUnits: before.readUnits + groups * (1 + handlers),
+    })
+  })
+})
