@@ -193,7 +193,7 @@ describe.each([{}, HOLD])('a consumer of the last release with %o', (handler) =>
     shop.deploy()
     shop.fix()
     await shop.run(HOUR)
-    await ops.redrive(shop.system, ALL)
+    await ops.redrive(shop.system, { ...ALL, outOfOrder: true })
     await shop.run(HOUR)
     for (const name of names) expect(doneBy(shop, name).sort((a, b) => a - b)).toEqual(upTo(30))
     expect(await shop.listed()).toEqual([])

@@ -57,7 +57,7 @@ describe('permissions', () => {
     expect(may('OrdersHandlerServiceRole')).toEqual([
       `Allow ${LEDGER} on OutboxOrdersLedger.Arn`,
       'Allow dynamodb:ConditionCheckItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:Query, dynamodb:UpdateItem on OutboxTable.Arn',
-      `Allow ${CONSUME} on OutboxOrdersQueue.Arn`,
+      `Allow ${CONSUME}, sqs:SendMessage on OutboxOrdersQueue.Arn`,
       'Allow sqs:GetQueueAttributes, sqs:SendMessage on OutboxOrdersDeadLetterQueue.Arn',
     ])
     expect(may('ParcelsHandlerServiceRole')).toEqual([

@@ -10,7 +10,8 @@ const keysUpTo = (count: number): string[] => Array.from({ length: count }, (_, 
 
 /** Queues the events of one group, and lets `days` pass without a consumer. */
 async function openBacklog(events: number, days: number, options?: Parameters<typeof openWiredShop>[0]) {
-  const shop = openWiredShop({ timeoutMs: TIMEOUT, handler: { maxAttempts: 8 }, ...options })
+  const handler = { onDeadLetter: 'continue', ...(options?.handler ?? { maxAttempts: 8 }) } as const
+  const shop = openWiredShop({ timeoutMs: TIMEOUT, ...options, handler })
   for (const key of keysUpTo(events)) await shop.write({ key, group: 'g' })
   await shop.relayPending()
   shop.skip(days * DAY)
@@ -61,7 +62,7 @@ async function commitPage(shop: WiredShop, { ctx }: Run, pages: number, ms: numb
 async function recover(shop: WiredShop): Promise<string[]> {
   const before = shop.done.length
   shop.fix()
-  await redrive(shop.system, { ...ANN, select: { all: true } })
+  await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
   await shop.run(HOUR)
   expect(await shop.listed()).toEqual([])
   return shop.done.slice(before).map((run) => run.replace('pay ', ''))
@@ -177,7 +178,7 @@ describe('a backlog of one group near the end of the retention period', () => {
 
     const cursors: unknown[] = []
     shop.handle = ({ ctx }) => cursors.push(ctx.cursor) && ctx.commit([])
-    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
     await shop.run(HOUR)
     expect(cursors).toEqual([pages + 1, ...Array(9).fill(undefined)])
     expect(await shop.listed()).toEqual([])
@@ -199,7 +200,7 @@ describe('a backlog of one group near the end of the retention period', () => {
   it('leaves a dead letter at the head of parked events that are too slow for their message', async () => {
     const shop = await openBacklog(40, 0, { handler: { onDeadLetter: 'hold' } })
     await shop.run()
-    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
     shop.skip(13.9 * DAY)
     shop.handle = () => shop.skip(10 * MINUTE)
 

@@ -57,7 +57,7 @@ export function openCommitSite(runner: (typeof COMMITTERS)[number], handle: (tur
     }
   }
 
-  const options = { maxAttempts: 3, backoff: { firstSeconds: 1, capSeconds: 1 } }
+  const options = { maxAttempts: 3, backoff: { firstSeconds: 1, capSeconds: 1 }, onDeadLetter: 'continue' } as const
   const site = openSite({
     runner,
     seed: 0,

@@ -42,7 +42,7 @@ function open(runner: Runner, handlerFault: HandlerFault, { options, ...more }: 
       }
       return [
         on('t', 'charge', (event, context) => count('charge', event, context)),
-        on(types, 'mail', mail, { maxAttempts: 3, ...options }),
+        on(types, 'mail', mail, { maxAttempts: 3, onDeadLetter: 'continue', ...options }),
       ]
     },
   })

@@ -42,7 +42,7 @@ function open(first: First, options: HandlerOptions, more: SiteOptions = {}, oth
           running.delete(process)
         }
       }
-      return [on('t', 'h', handle, options)]
+      return [on('t', 'h', handle, { onDeadLetter: 'continue', ...options })]
     },
   })
   const first1 = () => site.rows().find(({ event }) => event?.group === 'g' && event.sequence === 1)

@@ -58,13 +58,13 @@ export const measureScenarios: Part = async (say) => {
   )
   add('groupRequests', 'one group: requests for ten events', await batchRequests(ours, 10), {
     peer: await batchRequests(peer, 10),
-    atMost: 12,
+    atMost: 13,
   })
-  add('groupCommitRequests', '  with ctx.commit', await batchRequests({ ...ours, commits: true }, 10), { atMost: 21 })
-  add('groupBacklogRequests', '  in an old backlog', await batchRequests(ours, 10, 60_000), { atMost: 22 })
-  add('groupThreeHandlersRequests', '  with three handlers', await batchRequests(three, 10), { atMost: 32 })
+  add('groupCommitRequests', '  with ctx.commit', await batchRequests({ ...ours, commits: true }, 10), { atMost: 22 })
+  add('groupBacklogRequests', '  in an old backlog', await batchRequests(ours, 10, 60_000), { atMost: 23 })
+  add('groupThreeHandlersRequests', '  with three handlers', await batchRequests(three, 10), { atMost: 33 })
   add('threeHandlersRequests', 'requests for one event with three handlers', await batchRequests(three, 1), {
-    atMost: 5,
+    atMost: 6,
   })
 
   say('writers of one group')
@@ -113,7 +113,7 @@ export const measureScenarios: Part = async (say) => {
     add(`usdGroupedAt${rate}`, `${label}, with a group`, await perMillion(ours, rate, true))
   }
   const idle = await perMonth(ours, 0)
-  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 7 })
+  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 7.4 })
   for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
   const unwatched = await perMonth({ wiring: readWiring({ metrics: false, alarms: false, dashboard: false }) }, 0)
   add('usdIdleStageMonth', '  without metrics, alarms and dashboard', unwatched.total, { atMost: 1.35 })

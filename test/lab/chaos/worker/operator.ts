@@ -27,8 +27,8 @@ export async function redrive(processContext: ProcessContext, share: number): Pr
       note({ kind: 'letter', id, handlers: handler === 'sqs' ? [] : [handler], attempts, queue })
   }
   const ids = [...new Set(items.map(({ id }) => id))].filter(() => trueClock.random() < share)
-  if (share === 1) await ops.redrive(system, { select: { all: true }, by })
-  else if (ids.length > 0) await ops.redrive(system, { select: { ids }, by })
+  if (share === 1) await ops.redrive(system, { select: { all: true }, by, outOfOrder: true })
+  else if (ids.length > 0) await ops.redrive(system, { select: { ids }, by, outOfOrder: true })
 }
 
 /** Forgets or discards one event that is dead, parked or being retried. Or stops a fan-out, or pauses a handler. */
