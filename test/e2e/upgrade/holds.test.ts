@@ -143,7 +143,10 @@ describe('a command of the last release does not damage a new hold:', () => {
     const { shop, ids } = await openHeld()
     shop.deploy({ names: ['post', 'ship'] })
     const rename = { ...ANN, as: 'c/post', select: { handler: 'c/mail' } }
-    await oldOps.redrive(shop.system, { ...rename, select: { ...rename.select, ...(how === 'one id' && { ids: [ids[0]] }) } })
+    await oldOps.redrive(shop.system, {
+      ...rename,
+      select: { ...rename.select, ...(how === 'one id' && { ids: [ids[0]] }) },
+    })
     await shop.run(HOUR)
 
     await ops.redrive(shop.system, rename)
@@ -176,28 +179,31 @@ describe.each([{}, HOLD])('a consumer of the last release with %o', (handler) =>
     expect(await shop.listed()).toEqual([])
   })
 
-  it.each(seeds(20))('loses and doubles nothing beside a current one, with commands of both (seed %i)', async (seed) => {
-    const random = seededRandom(seed)
-    const shop = openWiredShop({ names, handler })
-    shop.handle = (run) => random() < 0.25 && fail(run)
-    for (const key of upTo(30)) {
-      await shop.write({ key: String(key), group: random() < 0.7 ? 'g' : 'h' })
-      await shop.relayPending()
-      const select = random() < 0.5 ? ALL.select : { handler: random() < 0.5 ? 'c/mail' : 'c/ship' }
-      if (random() < 0.3) await (random() < 0.5 ? oldOps : ops).redrive(shop.system, { ...ANN, select })
-      shop.deploy(random() < 0.5 ? { api } : {})
-      await shop.deliver(3)
-      shop.skip(2000)
-    }
+  it.each(seeds(20))(
+    'loses and doubles nothing beside a current one, with commands of both (seed %i)',
+    async (seed) => {
+      const random = seededRandom(seed)
+      const shop = openWiredShop({ names, handler })
+      shop.handle = (run) => random() < 0.25 && fail(run)
+      for (const key of upTo(30)) {
+        await shop.write({ key: String(key), group: random() < 0.7 ? 'g' : 'h' })
+        await shop.relayPending()
+        const select = random() < 0.5 ? ALL.select : { handler: random() < 0.5 ? 'c/mail' : 'c/ship' }
+        if (random() < 0.3) await (random() < 0.5 ? oldOps : ops).redrive(shop.system, { ...ANN, select })
+        shop.deploy(random() < 0.5 ? { api } : {})
+        await shop.deliver(3)
+        shop.skip(2000)
+      }
 
-    shop.deploy()
-    shop.fix()
-    await shop.run(HOUR)
-    await ops.redrive(shop.system, { ...ALL, outOfOrder: true })
-    await shop.run(HOUR)
-    for (const name of names) expect(doneBy(shop, name).sort((a, b) => a - b)).toEqual(upTo(30))
-    expect(await shop.listed()).toEqual([])
-  })
+      shop.deploy()
+      shop.fix()
+      await shop.run(HOUR)
+      await ops.redrive(shop.system, { ...ALL, outOfOrder: true })
+      await shop.run(HOUR)
+      for (const name of names) expect(doneBy(shop, name).sort((a, b) => a - b)).toEqual(upTo(30))
+      expect(await shop.listed()).toEqual([])
+    },
+  )
 })
 
 describe('beside the last release', () => {

@@ -247,7 +247,11 @@ it.each([
   const requestsFor = async (groups: number, events: number): Promise<number> => {
     const shop = openWiredShop({ names: ['mail', 'ship'] })
     shop.failOnly(...upTo(groups).map((group) => `mail ${group}-1`))
-    for (const group of upTo(groups)) await shop.order(upTo(events + 1).map((n) => `${group}-${n}`), `g${group}`)
+    for (const group of upTo(groups))
+      await shop.order(
+        upTo(events + 1).map((n) => `${group}-${n}`),
+        `g${group}`,
+      )
     shop.fix()
     shop.consumer.requests.length = 0
     await redrive(shop.system, ALL)

@@ -23,7 +23,8 @@ const COMMANDS = {
   'redrive ship': (system: OutboxSystem) => redrive(system, { by, select: { handler: 'c/ship' } }),
   'redrive by id': (system: OutboxSystem, id: string) => redrive(system, { by, select: { ids: [id] } }),
   'discard all': (system: OutboxSystem) => discard(system, { by, reason: 'a test', select: { all: true } }),
-  'discard by id': (system: OutboxSystem, id: string) => discard(system, { by, reason: 'a test', select: { ids: [id] } }),
+  'discard by id': (system: OutboxSystem, id: string) =>
+    discard(system, { by, reason: 'a test', select: { ids: [id] } }),
 }
 
 /** What a handler does in its first runs for an event. After its script, it commits. */
@@ -44,7 +45,10 @@ const plans = fc.record({
   seed: fc.nat(),
   // A role that may not store a dead letter sends it only to the DLQ, where it holds nothing.
   faults: faultsOf(
-    { consumer: [...OPERATIONS, 'BatchExecuteStatement', 'SendMessage'], operator: [...OPERATIONS, 'SendMessageBatch'] },
+    {
+      consumer: [...OPERATIONS, 'BatchExecuteStatement', 'SendMessage'],
+      operator: [...OPERATIONS, 'SendMessageBatch'],
+    },
     [1, 4, 12, 70],
   ).map((faults) => faults.filter(({ kind }) => kind !== 'denied')),
   batch: fc.constantFrom(1, 3, 10),

@@ -29,7 +29,9 @@ export async function redriveLetters(world: World, all = true): Promise<void> {
     const held = deadLetters.depth().invisible
     const urls = { queueUrl: world.queue(queue).url, deadLetterQueueUrl: deadLetters.url }
     const system = { ...clients, consumers: [{ name: queue, ledgerTable: 'ledger', ...urls }] }
-    await redrive(system, { select: all ? { all } : { ids: ['none'] }, by: 'me', outOfOrder: true }).catch(() => undefined)
+    await redrive(system, { select: all ? { all } : { ids: ['none'] }, by: 'me', outOfOrder: true }).catch(
+      () => undefined,
+    )
     if (!all && held === 0 && deadLetters.depth().invisible > 0)
       world.observations.violation(
         `${deadLetters.name}: a redrive that selected nothing left messages invisible; it must release them`,
