@@ -63,7 +63,9 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
     <div class="buttons">
       <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>{' '}
       <ActionButton run={planDiscard}>Discard …</ActionButton>
-      {plan.value && <Confirm plan={plan.value} close={close} dryRun={dryRun} planOutOfOrder={planOutOfOrder} />}
+      {plan.value && (
+        <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} planOutOfOrder={planOutOfOrder} />
+      )}
     </div>
   )
 }
@@ -79,12 +81,13 @@ function RedriveCommand({ select: { ids, handler }, failure }: ResolveProps) {
 
 type ConfirmProps = {
   readonly plan: Plan
+  readonly select: LetterSelection
   readonly close: () => void
   readonly dryRun: (action: Action, ids: readonly string[]) => Promise<void>
   readonly planOutOfOrder: () => Promise<void>
 }
 
-function Confirm({ plan, close, dryRun, planOutOfOrder }: ConfirmProps) {
+function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
   const { kept, outOfOrder } = plan
   const letters = lettersText(planned, counts)
@@ -95,9 +98,9 @@ function Confirm({ plan, close, dryRun, planOutOfOrder }: ConfirmProps) {
   const confirm = async (reason: string | undefined): Promise<void> => {
     if (planned === 0) throw new Error('Nothing is left to do. Close this, and look again.')
 
-    const [handler, ...others] = Object.keys(counts)
-    const select = others.length === 0 ? { ids, handler } : { ids }
-    const { done } = await postAction<Resolved>(action, { select, reason, outOfOrder })
+    const [only, ...others] = Object.keys(counts)
+    const handler = select.handler ?? (others.length === 0 ? only : undefined)
+    const { done } = await postAction<Resolved>(action, { select: { ids, handler }, reason, outOfOrder })
     if (done < planned) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
     close()
   }

@@ -66,7 +66,7 @@ export async function showOddText(page: Page, folder: string): Promise<void> {
     await open(page, 'Next page')
     await showsAsText('odd-chain', '11 events scheduled on this page', `${TEXT}59`)
     await open(page, 'Retries')
-    await showsAsText('retries', '<img waits>', `(${TEXT}).`)
+    await showsAsText('retries', '<img waits>', `(${TEXT}): 0 events wait for it.`)
     await open(page, 'Scheduled')
     await press(page, 'Show more rows')
     await showsAsText('timers', `${TEXT}7`)

@@ -160,7 +160,7 @@ async function tryConsole(page: Page, folder: string, dev: Command): Promise<voi
       .getByText(/npx dynamodb-outbox redrive \S+ --handler shop\/invoice --region us-east-1 --outbox-table/)
       .waitFor()
     await open(page, 'Dead letters')
-    await page.getByText(/redrive \S+ --handler shop\/invoice /).waitFor()
+    await page.getByText(/redrive \S+ \S+ --handler shop\/invoice /).waitFor()
     assert.equal(await page.getByRole('button', { name: 'Redrive' }).count(), 0)
     await open(page, 'Overview')
     await shows(page, /Something is wrong, for \d/)

@@ -196,7 +196,7 @@ it("the console's search finds a worker's pending event, and still shows the sta
   const find = (text = '', change = {}) =>
     findEvents(checkSystem('console', { ...workers.system, ...change }), text, undefined)
 
-  expect((await find(events[0]?.id)).events).toMatchObject([{ key: 'new', state: 'worker' }])
+  expect((await find(events[0]?.id)).events).toMatchObject([{ key: 'new', stateName: 'pending' }])
   expect((await find('failing')).events).toMatchObject([{ stateName: 'retrying', failure: 'Error: down' }])
   expect((await find(events[0]?.id, { workerSources: [] })).events).toEqual([])
 })
