@@ -2,6 +2,7 @@ import { App, Stack } from 'aws-cdk-lib'
 import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createConsumer, createSqsQueue, on } from '../../../src/consumer/index.ts'
+import { checkDeclaration } from '../../../src/deployment/declaration.ts'
 import { compileRoutes } from '../../../src/destination/destinations.ts'
 import { readWrittenRoutes } from '../../../src/destination/publishers/written-routes.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
@@ -23,7 +24,10 @@ describe.each<[string, (name: string) => unknown]>([
   ['a file of routes', (type) => readWrittenRoutes('routes.json', [{ type: ['a', type], to }])],
   ["a construct's route", (type) => outbox.addRoute({ type, to: [] })],
   ["a construct's source", (source) => outbox.addRoute({ source, to: [] })],
+  ['`on`', (type) => on(type, 'pay', () => {})],
+  ['`emits`', (type) => on('a', 'pay', () => {}, { emits: [type] })],
   ["a consumer's `ignore`", (type) => createConsumer({ ...shop, ledger, queue, ignore: [type] })],
+  ["a declaration's `ignore`", (type) => checkDeclaration('consumer', { ...shop, ignore: [type] })],
 ])('%s', (_, give) => {
   it.each([
     ['order.placed, order.paid', 'must not contain a comma'],
