@@ -211,3 +211,12 @@ it('the error lists the allowed props, and never a value', () => {
   expect(add).toThrow(/"sorce" is not an option; allowed are .*\bsource\b/)
   expect(add).not.toThrow('secret')
 })
+
+it('`addConsumer` rejects `outbox`, which it would replace or pass on depending on `emitsEvents`', () => {
+  const props = { handler: someFunction(stack, 'Emitter'), outbox: construct }
+  expect(() => construct.addConsumer('Emitter', props)).toThrow('"outbox" is not an option')
+})
+
+it.each([undefined, 'orders', { name: 'orders', queue: {} }, [null]])('a route to %j is rejected', (to) => {
+  expect(() => construct.addRoute({ to: to as never })).toThrow('route.to must be a destination')
+})
