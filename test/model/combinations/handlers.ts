@@ -19,9 +19,12 @@ export function handlersOf(world: World, process: Process): Handler[] {
   const main = (type: EventType): Handler =>
     on(type, deployed.name, handleAs(world, process, 'main', deployed.name), {
       ...optionsOf(plan.retries[type]),
-      ...(plan.holds && { onDeadLetter: 'hold' }),
+      onDeadLetter: plan.holds ? 'hold' : 'continue',
     })
-  const side = on('t', 'side', handleAs(world, process, 'side', 'side'), optionsOf(plan.retries.side))
+  const side = on('t', 'side', handleAs(world, process, 'side', 'side'), {
+    ...optionsOf(plan.retries.side),
+    onDeadLetter: 'continue',
+  })
   return [main('t'), main('u'), ...(plan.hasSide ? [side] : [])]
 }
 

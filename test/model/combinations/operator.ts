@@ -11,13 +11,13 @@ export async function runCommand(world: World, command: Command): Promise<void> 
   const { name } = world.deployed
   const oldHandler = `c/${otherName(name)}`
   const redrive = async (select: ops.Selection, rename = {}): Promise<void> =>
-    void (await world.operate((system) => ops.redrive(system, { select, by, ...rename })))
+    void (await world.operate((system) => ops.redrive(system, { outOfOrder: true, select, by, ...rename })))
   switch (command.do) {
     case 'redrive all':
       return redrive({ all: true })
     case 'redrive --as':
       await letOldVersionStop(world)
-      return redrive({ handler: oldHandler }, { as: `c/${name}` })
+      return redrive({ handler: oldHandler }, { outOfOrder: true, as: `c/${name}` })
     case 'discard old retries':
       await letOldVersionStop(world)
       return discardOldRetries(world, oldHandler)

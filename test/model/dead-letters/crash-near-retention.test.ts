@@ -197,7 +197,7 @@ describe('a backlog of one group near the end of the retention period', () => {
     )
   })
 
-  it('leaves a dead letter at the head of parked events that are too slow for their message', async () => {
+  it('hands parked events that are too slow for their message over to a new one', async () => {
     const shop = await openBacklog(40, 0, { handler: { onDeadLetter: 'hold' } })
     await shop.run()
     await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
@@ -205,8 +205,7 @@ describe('a backlog of one group near the end of the retention period', () => {
     shop.handle = () => shop.skip(10 * MINUTE)
 
     await shop.run(DAY)
-    expect(await shop.listed()).toContain(`${shop.done.length + 1} dead`)
-    await recover(shop)
+    expect(await shop.listed()).toEqual([])
     expect(shop.done).toEqual(keysUpTo(40).map((key) => `pay ${key}`))
   })
 

@@ -12,7 +12,7 @@ const throwing: Decode = () => {
 }
 
 async function redriveAndRun(shop: WiredShop, select: Selection = { all: true }, rename = {}): Promise<void> {
-  await redrive(shop.system, { ...ANN, select, ...rename })
+  await redrive(shop.system, { ...ANN, select, outOfOrder: true, ...rename })
   await shop.run(HOUR)
 }
 
@@ -36,7 +36,7 @@ async function openMoved(): Promise<WiredShop> {
     asks('SendMessage'),
     followedBy(() => shop.run()),
   )
-  await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' })
+  await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge', outOfOrder: true })
   expect(shop.runs).toContain('charge a')
   return shop
 }
@@ -161,7 +161,7 @@ describe('a message that `decode` could not read', () => {
 describe('if `redrive` gets no answer from SQS, which has accepted the message,', () => {
   async function redriveUnanswered(shop: WiredShop): Promise<void> {
     shop.operator.once(asks('SendMessage'), unanswered)
-    await expect(redrive(shop.system, { ...ANN, select: { all: true } })).rejects.toThrow()
+    await expect(redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })).rejects.toThrow()
     await shop.run(HOUR)
   }
 

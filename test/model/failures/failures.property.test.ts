@@ -44,7 +44,7 @@ async function play(plan: Plan): Promise<World> {
     () => world.restart(hasOnlyCopies(world) ? 0 : plan.daysUntilRedrive * DAY),
     () => checkListing(world, unfinishedActs() === 0),
     () => repeatForgets(world),
-    () => world.operate((system) => redrive(system, { select: { all: true }, by: 'me' })),
+    () => world.operate((system) => redrive(system, { outOfOrder: true, select: { all: true }, by: 'me' })),
     () => settle(world),
     () => checkEnd(world),
   ]

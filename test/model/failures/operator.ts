@@ -14,9 +14,9 @@ export const hasOnlyCopies = ({ logs }: World): boolean =>
 type Command = (world: World, system: OutboxSystem, event: Written) => unknown
 
 const COMMANDS: Readonly<Record<Act, Command>> = {
-  'redrive all': (_, system) => redrive(system, { select: { all: true }, by }),
-  'redrive one': (_, system, { id }) => redrive(system, { select: { ids: [id] }, by }),
-  'redrive strict': (_, system) => redrive(system, { select: { handler: 'c/strict' }, by }),
+  'redrive all': (_, system) => redrive(system, { outOfOrder: true, select: { all: true }, by }),
+  'redrive one': (_, system, { id }) => redrive(system, { outOfOrder: true, select: { ids: [id] }, by }),
+  'redrive strict': (_, system) => redrive(system, { outOfOrder: true, select: { handler: 'c/strict' }, by }),
   'redrive in the AWS console': async ({ deadLetters, queue, sqs }) => {
     for (const { body, attributes, groupId, messageId, handle = '' } of deadLetters.receive(10)) {
       const entry = { Id: '0', MessageBody: body, MessageAttributes: attributes, MessageGroupId: groupId }

@@ -139,7 +139,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     })
   const repair = () =>
     operate((system) => ops.verify(system, { afterSeconds: 0, repair: { by }, onEstimate: () => true }))
-  const redrive = () => operate((system) => ops.redrive(system, { select: { all: true }, by }))
+  const redrive = () => operate((system) => ops.redrive(system, { outOfOrder: true, select: { all: true }, by }))
   const forget = (id: string) => operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
 
   for (const { kind, afterMs, event } of commands) {

@@ -68,7 +68,7 @@ function open(runner: Runner, handlerFault: HandlerFault, { options, ...more }: 
     retrying: async () => (await site.operate((system) => ops.listRetries(system, {}))).items,
     fixAndRedrive: async (): Promise<void> => {
       fix()
-      await site.operate((system) => ops.redrive(system, { select: { all: true }, by }))
+      await site.operate((system) => ops.redrive(system, { outOfOrder: true, select: { all: true }, by }))
       await site.pass(2 * MINUTE)
     },
   }
@@ -181,7 +181,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       const isDelivered = () => receive.mock.results.at(-1)?.value.some(({ groupId }: StoredMessage) => groupId === id)
       if (hasQueue) expect(await site.until(isDelivered, 30 * MINUTE)).toBe(true)
       // Less than the 2 s that each event of the backlog takes.
-      expect(await site.until(() => site.mails().includes('k1'), hasQueue ? 1000 : 10 * MINUTE)).toBe(true)
+      expect(await site.until(() => site.mails().includes('k1'), hasQueue ? 1900 : 10 * MINUTE)).toBe(true)
       if (!hasQueue) expect(site.mails().length).toBeLessThan(250)
     },
   },

@@ -98,10 +98,18 @@ async function prepareRedrive(
   mayBeCut: boolean,
 ): Promise<Run> {
   const [planned, done] = [collect(world, 'planned'), collect(world, 'done')]
-  await world.operate((system) => ops.redrive(system, { ...options, by, dryRun: true, onOutcome: planned.onOutcome }))
+  await world.operate((system) =>
+    ops.redrive(system, { outOfOrder: true, ...options, by, dryRun: true, onOutcome: planned.onOutcome }),
+  )
   const dead = new Set(planned.jobs.filter((job) => world.stateOf(job) === 'dead').map(({ name }) => name))
   return async (system) => {
-    await ops.redrive(system, { ...options, select: fromFile(options.select), by, onOutcome: done.onOutcome })
+    await ops.redrive(system, {
+      outOfOrder: true,
+      ...options,
+      select: fromFile(options.select),
+      by,
+      onOutcome: done.onOutcome,
+    })
     for (const { name } of done.jobs) if (dead.has(name)) world.record.redriven.add(name)
     if (!mayBeCut) compare(world, planned, done)
   }

@@ -62,7 +62,7 @@ export function openWorld({ seed, batch }: Plan) {
     isStalled: () => deployed.isStalled,
     handlers: () => [
       on('t', deployed.strict, handleAs(deployed.strict), { ...options, onDeadLetter: 'hold' }),
-      ...(deployed.hasLoose ? [on('t', 'loose', handleAs('loose'), options)] : []),
+      ...(deployed.hasLoose ? [on('t', 'loose', handleAs('loose'), { ...options, onDeadLetter: 'continue' })] : []),
     ],
   })
   const { ledger, outbox, queue, scheduler, until, pass, violation } = site

@@ -67,7 +67,7 @@ async function playIncident(seed: number) {
         await ctx.commit([], { events, ...(pages > 1 && { next: page + 1 < pages && page + 1 }) })
         addOne(commits, work)
       },
-      fifo && below(2) === 0 ? { onDeadLetter: 'hold' } : {},
+      fifo && below(2) === 0 ? { onDeadLetter: 'hold' } : { onDeadLetter: 'continue' },
     )
   const each = Object.fromEntries(
     Object.entries(CONSUMERS).map(([name, roles]) => [name, { handlers: roles.map(handlerOf) }]),
@@ -126,7 +126,7 @@ it.for(seeds(30))('the repair of duplicates loses no work, and repeats none (see
   await discardCopies(shop.direct, from, ['order'])
   await discardCopies(shop.direct, from, TYPES)
   await shop.run(HOUR)
-  await redrive(shop.direct, { ...WHY, select: { all: true } })
+  await redrive(shop.direct, { outOfOrder: true, ...WHY, select: { all: true } })
   await shop.run(HOUR)
 
   expect(commits).toEqual(expected)
@@ -196,7 +196,7 @@ it('the repair keeps one of two dead letters that had no handler', async () => {
   await shop.run(HOUR)
 
   await discardCopies(shop.direct, 0, ['order'])
-  await redrive(shop.direct, { ...WHY, select: { all: true } })
+  await redrive(shop.direct, { outOfOrder: true, ...WHY, select: { all: true } })
   await shop.run(HOUR)
 
   expect(paid).toEqual(['b', 'a'])
@@ -222,7 +222,7 @@ it('the repair lets each handler of a worker run one copy, also if it is repeate
 
   await world.answered(discardCopies(world.system, 0, ['order.placed']))
   await world.answered(discardCopies(world.system, 0, ['order.placed']))
-  await world.answered(redrive(world.system, { ...WHY, select: { all: true } }))
+  await world.answered(redrive(world.system, { outOfOrder: true, ...WHY, select: { all: true } }))
 
   expect(await run()).toEqual(['mail a', 'mail b', 'pay a', 'pay b'])
   expect((await world.answered(listDeadLetters(world.system))).items).toEqual([])

@@ -30,12 +30,13 @@ const WAYS: Record<string, (shop: OrderedGroup, block: Block) => Promise<void>> 
     await discardRelated(shop.system, named(2), WHY)
   },
   'was redriven behind a later event': async (shop, block) => {
+    shop.deploy({ handler: { maxAttempts: 100, onDeadLetter: 'continue' } })
     shop.handle = (run) => run.event.key === '2' && Promise.reject(permanentError('refused'))
     await shop.run()
     shop.handle = block
     await shop.write({ key: '3', group: 'g' })
     await shop.relayPending()
-    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
     await shop.run()
   },
 }
@@ -113,11 +114,11 @@ it('a second `forget` names nothing in a very long group that has moved on', asy
 
 describe('if a discarded event from 15 places earlier blocks the group, a second `forget`', () => {
   async function forgetFarBehind(): Promise<OrderedGroup> {
-    const shop = await openOrderedGroup(1, { handler: { maxAttempts: 100 } })
+    const shop = await openOrderedGroup(1, { handler: { maxAttempts: 100, onDeadLetter: 'continue' } })
     shop.handle = ({ event }) => event.key === '1' && Promise.reject(permanentError('refused'))
     await shop.order([...'abcdefghijklmn'], 'g')
     shop.handle = later(5)
-    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
     await shop.order([2], 'g')
     await discardRelated(shop.system, named(2), WHY)
     await discardRelated(shop.system, named(1), WHY)

@@ -11,7 +11,7 @@ function connect({ spawn, dynamo, sqs }: World) {
 /** Redrives all dead rows of the outbox table. */
 export async function redriveRows(world: World): Promise<void> {
   const system = { ...connect(world), outboxTable: 'outbox', consumers: [] }
-  await redrive(system, { select: { handler: 'relay' }, by: 'me' }).catch(() => undefined)
+  await redrive(system, { outOfOrder: true, select: { handler: 'relay' }, by: 'me' }).catch(() => undefined)
 }
 
 /**

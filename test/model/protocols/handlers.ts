@@ -101,7 +101,11 @@ export function handlers(handling: Handling): Setting {
     onAccept: (accepted) => copies?.accepted(accepted),
     handlers: (process) =>
       names.map((name) =>
-        on('t', name, (event, context) => handle(process, name, event, context), { maxAttempts: 1, ...options }),
+        on('t', name, (event, context) => handle(process, name, event, context), {
+          maxAttempts: 1,
+          onDeadLetter: 'continue',
+          ...options,
+        }),
       ),
   })
   const { scheduler, queue, deadLetters, sqs, outbox } = site
@@ -120,6 +124,7 @@ export function handlers(handling: Handling): Setting {
       return redrive(system, {
         select: { all: true },
         by,
+        outOfOrder: true,
         onOutcome: ({ outcome }) => (isRedriven ||= outcome === 'done'),
       })
     if (command === 'redrive-in-sqs') return moveBack()

@@ -153,7 +153,10 @@ function deploy(simulator: Simulator, hints: HintPlan) {
     role: 'operator',
     run: (process) => {
       const clients = { dynamo: dynamo.clientFor(process), sqs: sqs.clientFor(process), clock: process.clock }
-      return redrive({ ...clients, outboxTable: 'outbox', consumers: [] }, { select: { handler: 'relay' }, by: 'me' })
+      return redrive(
+        { ...clients, outboxTable: 'outbox', consumers: [] },
+        { outOfOrder: true, select: { handler: 'relay' }, by: 'me' },
+      )
     },
   }
   const unsent = (): Item[] =>

@@ -61,7 +61,7 @@ export function createOperators(world: World): Operators {
       half: { ids: ['none', ...half] },
       one: { handler: `${CONSUMER}/one` },
     }
-    const options = { select: selections[select], by: 'me' }
+    const options = { select: selections[select], by: 'me', outOfOrder: true }
     const report = await redrive({ ...clients, consumers: [consumer] }, options).catch(() => undefined)
     end()
     // After a fault, the command may have left messages invisible for `HOLD_MS`, just as after a crash.

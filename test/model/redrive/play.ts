@@ -51,7 +51,7 @@ function consumerOf(world: World, process: Process) {
   const handlers = HANDLERS.map((name): Handler => {
     const run = (event: Event, context: HandlerContext) =>
       handle(world, { name: `${CONSUMER}/${name}`, event, context })
-    return on(TYPE, name, run, { maxAttempts: MAX_ATTEMPTS })
+    return on(TYPE, name, run, { maxAttempts: MAX_ATTEMPTS, onDeadLetter: 'continue' })
   })
   const urls = { queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
   return createConsumer({

@@ -33,7 +33,7 @@ it('an event runs exactly once more, however its named replays overlap, fail, st
           ...ANN,
           ...more,
         })
-      const redriveAll = () => redrive(shop.system, { select: { all: true }, ...ANN })
+      const redriveAll = () => redrive(shop.system, { outOfOrder: true, select: { all: true }, ...ANN })
 
       for (const step of plan) {
         if (step.kind === 'replay') {

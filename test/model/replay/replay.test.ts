@@ -112,7 +112,7 @@ describe('a replay of missed events (`missing: true`)', () => {
       replayed: 0,
       leftBecause: { dead: 1 },
     })
-    await site.operate((system) => redrive(system, { select: { all: true }, by: 'me' }))
+    await site.operate((system) => redrive(system, { outOfOrder: true, select: { all: true }, by: 'me' }))
     await site.pass(MINUTE)
     expect(await site.run({ handlers: ['c/h'], missing: true })).toMatchObject({ replayed: 0, left: 0 })
     expect(site.effects).toEqual(['h k1'])

@@ -399,7 +399,9 @@ describe('in isolation', () => {
     ['handled', ({ commit }: Run) => commit()],
     ['dead', never],
   ])('an event ends as %s if each request takes 600 ms, and its claim just fits into 4 s', async (state, handle) => {
-    const shop = openShop({ functionMs: 4000, crashesOnce: true, handle, options: { maxAttempts: 2 } })
+    // A dead letter that holds its group needs more requests until its copy is sent than fit into this time.
+    const options = { maxAttempts: 2, ...(state === 'dead' && ({ onDeadLetter: 'continue' } as const)) }
+    const shop = openShop({ functionMs: 4000, crashesOnce: true, handle, options })
     shop.write('g')
     await shop.crashed()
     shop.trouble(EVERY_REQUEST(600))

@@ -40,7 +40,7 @@ async function take({ world, warned, began }: RunState, step: AdviceStep): Promi
       for (const { handlerFaults } of record.values()) handlerFaults.clear()
       return undefined
     case 'redrive':
-      return redrive(system, { select: { all: true }, ...WHO })
+      return redrive(system, { outOfOrder: true, select: { all: true }, ...WHO })
     case 'wait': {
       // Skips further waits after 72 hours. `verify` reports any unfinished event whose outbox row expires within two
       // days, even if it is not lost.
@@ -63,7 +63,8 @@ async function take({ world, warned, began }: RunState, step: AdviceStep): Promi
 async function redriveDead({ system }: World): Promise<boolean> {
   const { items } = await listDeadLetters(system)
   const dead = items.filter(({ state, redriven }) => state === 'dead' && !redriven)
-  for (const { id, handler } of dead) await redrive(system, { select: { ids: [id], handler }, ...WHO })
+  for (const { id, handler } of dead)
+    await redrive(system, { outOfOrder: true, select: { ids: [id], handler }, ...WHO })
   return dead.length > 0
 }
 

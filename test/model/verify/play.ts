@@ -65,7 +65,7 @@ async function take(world: World, step: Step): Promise<unknown> {
       for (const { handlerFaults } of record.values()) handlerFaults.clear()
       return undefined
     case 'redrive':
-      return redrive(system, { select: { all: true }, ...WHO })
+      return redrive(system, { outOfOrder: true, select: { all: true }, ...WHO })
     case 'discard':
       return discard(system, {
         select: { all: true },

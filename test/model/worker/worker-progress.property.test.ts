@@ -74,7 +74,9 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
     isFixed = true
     const dead = inShard('d#')
     const before = effects.length
-    const { done } = await site.operate((system) => redrive(system, { select: { all: true }, by: 'me' }))
+    const { done } = await site.operate((system) =>
+      redrive(system, { outOfOrder: true, select: { all: true }, by: 'me' }),
+    )
     await settle()
 
     if (done !== dead.length) violation(`untrue: the redrive reports ${done} of ${dead.length}`)
