@@ -256,7 +256,7 @@ describe('a replay', () => {
     await hotel.play('booked', 'cancelled')
     const send = async (keys: string[], handlers: string[], dryRun = true) => {
       const events = keys.map((key) => ({ source: 'shop', key }))
-      const { warnings = [] } = await replay(hotel.system, { ...ANN, events, handlers, dryRun })
+      const { warnings = [] } = await replay(hotel.system, { ...ANN, events, handlers, dryRun, force: true })
       return warnings
     }
     const both = ['c/charge', 'c/refund']
@@ -319,7 +319,7 @@ describe('the warning of another handler', () => {
     const hotel = openHotel()
     await hotel.play('booked', 'cancelled')
     hotel.errors.set('refund 2', permanentError('no'))
-    await replay(hotel.system, { ...ANN, events: [{ source: 'shop', key: '2' }], handlers: ['c/refund'] })
+    await replay(hotel.system, { ...ANN, events: [{ source: 'shop', key: '2' }], handlers: ['c/refund'], force: true })
     await hotel.run()
     expect((await hotel.plan()).warnings).toEqual(AFTER_REFUND)
   })
@@ -353,7 +353,13 @@ describe('the warning of another handler', () => {
     const hotel = openHotel([CHARGE, ['cancelled', 'refund', { when: () => false }]])
     hotel.errors.clear()
     await hotel.play('booked', 'cancelled')
-    const request = { ...ANN, events: [{ source: 'shop', key: '1' }], handlers: ['c/charge'], dryRun: true }
+    const request = {
+      ...ANN,
+      events: [{ source: 'shop', key: '1' }],
+      handlers: ['c/charge'],
+      dryRun: true,
+      force: true,
+    }
     expect((await replay(hotel.system, request)).warnings).toBeUndefined()
   })
 

@@ -87,7 +87,7 @@ describe.each([
     await failInReplay(shop)
     shop.deploy({ names: ['charge'] })
     shop.handle = fail
-    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/charge'] })
+    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/charge'], force: true })
     await shop.run()
     publish(shop)
     await redrive(shop.system, RENAME)

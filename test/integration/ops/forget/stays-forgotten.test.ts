@@ -26,7 +26,7 @@ describe('an event erased with `forget --undelivered`', () => {
     await shop.order(['k'], 'g')
     shop.deploy({ names: ['pay', 'mail'] })
     await shop.order(['other'])
-    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/mail'] })
+    await replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/mail'], force: true })
     const sentAt = shop.clock.now()
     await forget(shop.system, K, UNDELIVERED)
     expect(shop.queue.depth().visible).toBe(1)
