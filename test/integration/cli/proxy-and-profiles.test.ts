@@ -161,6 +161,14 @@ describe('HTTPS_PROXY', () => {
     expect(err).not.toContain('SECRET')
   })
 
+  it("does not take the proxy's refusal of a host for a response of AWS", async () => {
+    const aws = await startAws('https')
+    const proxy = createServer().on('connect', (_, socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'))
+    const { code, err } = await aws.status([], { HTTPS_PROXY: `http://${await serve(proxy)}` })
+    expect(code).toBe(2)
+    expect(err).toMatch(/^error: The proxy http:\S+ refused 127\S+ with 403/)
+  })
+
   it.each([
     ['HTTPS_PROXY', 'http://ann:SECRET#1@127.0.0.1:9'],
     ['HTTPS_PROXY', 'ann:SECRET@127.0.0.1:99999'],
