@@ -9,7 +9,7 @@ type Call = (given: Awaited<ReturnType<typeof arrange>>) => unknown
 
 /** Event `a` is handled, and `b` and `c` are dead letters in two groups. `f` gives an object the form under test. */
 async function arrange(f: Form) {
-  const shop = openWiredShop({ seed: 1 })
+  const shop = openWiredShop({ seed: 1, handler: { onDeadLetter: 'continue' } })
   shop.failOnly('pay b', 'pay c')
   const [a, b] = await shop.order(['a', 'b'], 'g')
   await shop.order(['c'], 'h')
