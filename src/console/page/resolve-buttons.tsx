@@ -90,6 +90,7 @@ type ConfirmProps = {
 function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
   const { kept, outOfOrder } = plan
+  const keepsOvertaken = overtaken > 0 && kept > 0 && !outOfOrder
   const letters = lettersText(planned, counts)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
     Object.entries(byState).map(([state, events]) => `${events} ${state} in ${handler}`),
@@ -132,13 +133,13 @@ function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) 
       {queuedBehind > 0 && (
         <p class="failure">An event of the same group waits in the queue. If it waits for this one, neither runs.</p>
       )}
-      {overtaken > 0 && !outOfOrder && (
+      {keepsOvertaken && (
         <p class="failure">
           Left alone: {pluralize(kept, 'event')}, because later events of the same group may have been handled.{' '}
           <ActionButton run={planOutOfOrder}>Include, out of order</ActionButton>
         </p>
       )}
-      {overtaken > 0 && outOfOrder && (
+      {overtaken > 0 && !keepsOvertaken && (
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}
     </ConfirmDialog>

@@ -72,7 +72,7 @@ const OPTIONS = {
 
 type SendOptions = {
   /**
-   * Also sends the dead letters whose `overtaken` is set. Such an event runs after later events of its group, and can
+   * Also sends a group's dead letters whose `overtaken` is set. Such an event runs after later ones, and can
    * overwrite a newer state. Default: false, so it is `kept`, and so are its handler's later dead letters in the group.
    */
   readonly outOfOrder?: boolean
@@ -108,7 +108,8 @@ export type RedriveOutcome = DeadItem & {
    * `yes` if this handler has handled later events of the group or will get them first, so that the redriven event may
    * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, other handlers
    * count only in `warnings`. `unknown` if this could not be checked, for example because the rows of the
-   * later events have expired. Set only by a redrive, which keeps such a dead letter unless you set `outOfOrder`.
+   * later events have expired. Set only by a redrive, which keeps such a dead letter if it has a `group`, unless you
+   * set `outOfOrder`.
    */
   readonly overtaken?: 'yes' | 'unknown'
   /**

@@ -1,7 +1,8 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { describe, expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents } from '../../../src/console/views/event-lists.ts'
-import type { Handler } from '../../../src/consumer/index.ts'
+import type { Handler, HandlerOptions } from '../../../src/consumer/index.ts'
 import {
   discard,
   discardRelated,
@@ -23,10 +24,10 @@ import { silent } from '../../support/setups/pipeline.ts'
 type Version = Readonly<Record<string, readonly string[]>>
 
 /** The consumer `shop`, whose deployments declare their handlers and types, as the constructs do. */
-async function open(first: Version) {
+async function open(first: Version, options: HandlerOptions = {}) {
   const recorder = createRecorder()
   const handlersOf = (version: Version): Handler[] =>
-    Object.entries(version).flatMap(([name, types]) => types.map((type) => recorder.handler(name, type)))
+    Object.entries(version).flatMap(([name, types]) => types.map((type) => recorder.handler(name, type, options)))
   const world = await startLossySystem({ shop: { handlers: handlersOf(first) } })
   const { system, clock } = world
   const sweep = async () => {
@@ -146,7 +147,7 @@ describe('before the new version has run', () => {
   )
 
   it('`redrive` warns that an event of an added type runs first', async () => {
-    const world = await open(PAY)
+    const world = await open(PAY, CONTINUE)
     world.refusing.add('pay 1')
     await world.deliver({ type: 'b', key: '1', group: 'g' })
     await world.deploy({ pay: ['a', 'b'] })
@@ -204,7 +205,7 @@ describe("the console's search and timeline give an event one state", () => {
     'if it is parked in one handler, and dead in another (%s)',
     async ([holding = '', dying = '']) => {
       const { handler, refusing } = createRecorder()
-      const handlers = [handler(holding, 'order.placed', { onDeadLetter: 'hold' }), handler(dying)]
+      const handlers = [handler(holding, 'order.placed', { onDeadLetter: 'hold' }), handler(dying, 'order.placed', CONTINUE)]
       const world = await startLossySystem({ shop: { handlers } })
       refusing.add(`${holding} 1`).add(`${dying} 2`)
       await world.deliver({ key: '1', group: 'g' })

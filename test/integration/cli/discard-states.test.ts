@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
@@ -12,7 +13,7 @@ it('`discard --all` reports the events it skips, and the flag that would include
     throw key === 'waits' ? retryLater({ seconds: 3600 }) : permanentError('refused')
   }
   const hold = on('order.placed', 'hold', (event) => event.group === 'held' && handle(event), { onDeadLetter: 'hold' })
-  const pay = on('order.placed', 'pay', (event) => event.group !== 'held' && handle(event))
+  const pay = on('order.placed', 'pay', (event) => event.group !== 'held' && handle(event), CONTINUE)
   const world = await startSystem(engine.client, { c: { handlers: [hold, pay] } })
   onTestFinished(world.stop)
   const resources = await connectCommand(world.system)
@@ -25,7 +26,7 @@ it('`discard --all` reports the events it skips, and the flag that would include
   const [dead, waiting] = [await world.write({ key: '4', group: 'g' }), await world.write({ key: 'waits', group: 'g' })]
   await world.run()
 
-  expect(await type('redrive --handler c/pay --yes')).toMatch(
+  expect(await type('redrive --handler c/pay --out-of-order --yes')).toMatch(
     new RegExp(`! ${dead} goes to the end of its group, behind ${waiting}, which is waiting in c/pay.*exit 0`),
   )
   expect(await type('dead-letters --each')).toMatch(/ redriven .*1 was redriven, and has not run yet/)

@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
@@ -14,7 +15,7 @@ it('a redrive whose send is cut off after Ctrl-C says so, and a second run finis
   const pay = on('order.placed', 'pay', ({ key }) => {
     if (!isFixed) throw permanentError('refused')
     paid.push(key)
-  })
+  }, CONTINUE)
   const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const argv = ['redrive', '--all', '--yes', ...(await connectCommand(world.system))]

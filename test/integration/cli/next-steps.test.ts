@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
@@ -10,7 +11,7 @@ it('the CLI keeps --system and --region in suggested commands', async () => {
   onTestFinished(engine.stop)
   const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
     if (key === '1' && !redriven) throw permanentError('refused')
-  })
+  }, CONTINUE)
   const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const resources = await connectCommand({
@@ -28,8 +29,8 @@ it('the CLI keeps --system and --region in suggested commands', async () => {
   expect(await type('redrive --handler pay')).toContain('Nothing matches')
   expect(await type('status')).toContain(`dead-letters ${where}`)
   expect(await type('pause c --yes')).toContain(`resume c --yes ${where}`)
-  const repair = 'replay --source shop --group g --handler c/pay --into Payments --again'
-  expect(await type('redrive --all')).toMatch(/Later events.*c is paused/s)
+  const repair = 'replay --source shop --group g --handler c/pay --into Payments --again --force'
+  expect(await type('redrive --all --out-of-order')).toMatch(/Later events.*c is paused/s)
   await type('resume c --yes')
   await type(`${repair} --yes`)
   await world.run()

@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -26,18 +27,18 @@ async function open(services: Record<string, Service>) {
 
 it('the redrive of a timed-out charge names its key, puts that danger first, and offers no replay', async () => {
   const timeout = Object.assign(new Error('no answer'), { name: 'TimeoutError' })
-  const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), { maxAttempts: 1 })
+  const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), { maxAttempts: 1, ...CONTINUE })
   const { write, run, type } = await open({ billing: { handlers: [charge] } })
   for (const key of ['1', '2']) await write({ key, group: 'g' })
   await run()
-  const plan = await type('redrive --all')
+  const plan = await type('redrive --all --out-of-order')
   expect(plan).toMatch(/An attempt timed out .* ago, so its call may have succeeded\. Last failure: TimeoutError/)
   expect(plan).toMatch(/! In billing\/charge, 1 event has an attempt that timed out.* idempotency keys.* exit 0$/)
   expect(plan).toMatch(
     /^1 dead letter would be.* order.placed shop 1 .*! In billing.*! Later events.* Add --yes to do it. exit 0$/,
   )
   expect(await type('dead-letters --each')).toContain('order.placed shop 1 ')
-  const done = await type('redrive --all --yes')
+  const done = await type('redrive --all --out-of-order --yes')
   expect(done).toMatch(/^1 dead letter redriven.*! In billing.*! Later events.* Next: dynamodb-outbox dead-letters/)
   expect(done).toMatch(/! About to send .* may have succeeded: \S+ order.placed shop 1 exit 0$/)
   expect(done).toMatch(/An attempt timed out .* ago, so its call may have succeeded/)
@@ -60,7 +61,7 @@ it('the redrive of a day-old dead letter warns of its age, and still exits with 
 })
 
 it('`dead-letters` and `discard` select by type, and `redrive` does not', async () => {
-  const pay = on(['order.placed', 'order.canceled'], 'pay', () => Promise.reject(permanentError('refused')))
+  const pay = on(['order.placed', 'order.canceled'], 'pay', () => Promise.reject(permanentError('refused')), CONTINUE)
   const { write, run, type, system } = await open({ c: { handlers: [pay] } })
   const placed = await write({ group: 'g' })
   const canceled = await write({ group: 'g', type: 'order.canceled' })
@@ -94,7 +95,7 @@ it('`show`, `dead-letters` and `redrive` agree on a group with one dead and thre
   await run()
   expect(await type('show shop --group g')).toContain('4 are not finished (1 dead, 3 parked).')
   expect(await type('dead-letters')).toContain('1 dead letter with 1 kind of failure, and 3 parked events.')
-  const follow = '3 parked events follow in order within each handler'
+  const follow = '3 parked events follow in order'
   expect(await type(`redrive ${id}`)).toMatch(new RegExp(`1 dead letter would be redriven.* ${follow}`))
   expect(await type('redrive --failure other')).not.toContain('follow in order')
   expect(await type('discard --all --parked --reason test')).toContain('and 3 parked events would be discarded')

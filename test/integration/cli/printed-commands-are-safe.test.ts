@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { execFileSync } from 'node:child_process'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
@@ -24,7 +25,7 @@ const COMMAND = /dynamodb-outbox ((?:[^`\n])*)/g
 
 const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
   if (key === 'dead' && !redriven) throw permanentError('refused')
-})
+}, CONTINUE)
 const SERVICES = { shop: { handlers: [pay] } }
 
 /**

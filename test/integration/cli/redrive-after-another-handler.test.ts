@@ -1,3 +1,4 @@
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
@@ -14,7 +15,7 @@ const WARNING = 'hotel/charge can run after hotel/refund has handled a later eve
 /** Every charge is a dead letter, and all guests but `stayer` have been refunded. */
 async function openHotel(guests: number) {
   const handlers = [
-    on('booked', 'charge', () => Promise.reject(permanentError('no'))),
+    on('booked', 'charge', () => Promise.reject(permanentError('no')), CONTINUE),
     on('cancelled', 'refund', () => {}),
   ]
   const world = await startSystemWithCli(dynamo.client, { hotel: { handlers } })

@@ -98,7 +98,7 @@ it('`redrive --as` reports a dead letter that the new name has discarded, and it
   const replayed = await command('replay', id, '--handler', 'shop/pay', '--with-discarded', '--force', '--yes')
   expect(replayed.code).toBe(EXIT.ok)
   await world.run()
-  expect(await redrive('--yes')).toMatchObject({ code: EXIT.ok })
+  expect(await redrive('--out-of-order', '--yes')).toMatchObject({ code: EXIT.ok })
   await world.run()
   expect(paid).toEqual(['2', '1'])
   expect(JSON.parse((await command('dead-letters', '--json')).out)).toMatchObject({ total: 0 })

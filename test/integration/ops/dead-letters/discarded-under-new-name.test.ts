@@ -130,7 +130,7 @@ it('`redrive --as` runs a message without an id of its own, to which the discard
   await shop.run()
   await renameAndRollBack(shop)
 
-  expect(await redrive(shop.system, { ...BACK, outOfOrder: true })).toMatchObject({ done: 1 })
+  expect(await redrive(shop.system, BACK)).toMatchObject({ done: 1 })
   await shop.run(HOUR)
   expect(shop.done).toHaveLength(1)
 })

@@ -80,6 +80,16 @@ describe('a dead letter that its handler has gone past', () => {
     expect((await shop.redrive()).outcomes).toEqual(['address 1 kept unknown', 'bill 2 done'])
   })
 
+  it('is sent with a warning if it has no `group`, but a `MessageGroupId` from another producer', async () => {
+    const shop = openWiredShop()
+    shop.failOnly('pay undefined')
+    shop.send(JSON.stringify({ specversion: '1.0', source: '/billing', id: '17', type: 'order.placed' }), 'all')
+    await shop.run()
+    const outcomes: RedriveOutcome[] = []
+    await redrive(shop.system, { ...ANN, select: { all: true }, onOutcome: (one) => outcomes.push(one) })
+    expect(outcomes).toMatchObject([{ outcome: 'done', overtaken: 'unknown' }])
+  })
+
   it('is kept if only the DLQ has it', async () => {
     const shop = openWiredShop({ withoutLetters: true, handler: CONTINUE })
     shop.failOnly('pay 1')

@@ -108,7 +108,7 @@ describe('redrive', () => {
     await shop.run()
     expect((await listDeadLetters(shop.system)).items).toMatchObject([{ handler: 'c/pay' }])
     shop.fix()
-    expect(await redrive(shop.system, { ...ALL, outOfOrder: true })).toEqual({
+    expect(await redrive(shop.system, ALL)).toEqual({
       done: 1,
       kept: 0,
       planned: 0,
@@ -116,7 +116,7 @@ describe('redrive', () => {
       hidden: 0,
       counts: { 'c/pay': { dead: 1 } },
     })
-    await redrive(shop.system, { ...ALL, outOfOrder: true })
+    await redrive(shop.system, ALL)
     await shop.run()
     expect(shop.done).toEqual(['pay big'])
     expect(await listDeadLetters(shop.system)).toEqual(NONE)

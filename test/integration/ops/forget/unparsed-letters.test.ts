@@ -19,7 +19,7 @@ async function unparsedIds({ direct }: WiredShop): Promise<string[]> {
 }
 
 async function redriveAndRun(shop: WiredShop, id: string): Promise<void> {
-  await redrive(shop.direct, { ...ANN, select: { ids: [id] }, outOfOrder: true })
+  await redrive(shop.direct, { ...ANN, select: { ids: [id] } })
   await shop.run(5 * MINUTE)
 }
 
