@@ -297,8 +297,7 @@ describe.each(changesSince('0.1.0-first-build'))('%s', (_, change) => {
       },
     })
     const shipped = finished('ship')
-    // The message of `dead` has a group other than its id, so `redrive` cannot tell whether it was overtaken.
-    await now.api.redrive(system, { select: { all: true }, by: 'test', outOfOrder: true })
+    await now.api.redrive(system, { select: { all: true }, by: 'test' })
     await now.deliver()
     expect(finished('mail').sort()).toEqual(['dead', 'failed', 'twice'])
     expect(finished('ship')).toEqual(shipped)

@@ -166,7 +166,7 @@ describe('a group whose first row waits for an hour', () => {
 
   it('does not delay the redrive of an earlier row', async () => {
     const { kit, worker } = await openWaiting()
-    await redrive(kit.system, { by: 'ann', select: { all: true } })
+    await redrive(kit.system, { by: 'ann', select: { all: true }, outOfOrder: true })
     await kit.until(() => kit.runs.length === 3, 10_000)
     await worker.stop()
     expect(kit.runs.at(-1)).toBe('h dead')

@@ -36,7 +36,7 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
     /** Redrives these events with one command. */
     redrive: async (...chosen: readonly number[]): Promise<void> => {
       const ids = chosen.map((sequence) => events[sequences.indexOf(sequence)]?.id ?? '')
-      await kit.answered(redrive(kit.system, { by: 'ann', select: { ids } }))
+      await kit.answered(redrive(kit.system, { by: 'ann', select: { ids }, outOfOrder: true }))
       await kit.clock.advance(1)
     },
     /** Simulates GSI lag: from now on, index queries return only the row with this sequence number. */

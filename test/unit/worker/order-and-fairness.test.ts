@@ -47,7 +47,7 @@ describe('despite GSI lag, a worker keeps redriven events in order', () => {
     await kit.drain()
     await first.stop()
     for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
-      await redrive(kit.system, { ...ALL, select })
+      await redrive(kit.system, { ...ALL, select, outOfOrder: true })
       await kit.clock.advance(1)
     }
     const last = kit.row(bad[2] ?? '')?.['sk']?.S
@@ -266,7 +266,7 @@ describe("a worker's dead letter", () => {
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
     for (const _ of [1, 2]) {
-      await redrive(kit.system, ALL)
+      await redrive(kit.system, { ...ALL, outOfOrder: true })
       await runAll(kit, kit.handler('good'), doomed(kit), kit.handler('new'))
     }
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'])
@@ -279,7 +279,7 @@ describe("a worker's dead letter", () => {
     await runAll(kit, kit.handler('good'), doomed(kit))
     const { accepted: _, ...row } = kit.row('a') ?? {}
     kit.rows.put(row)
-    await redrive(kit.system, ALL)
+    await redrive(kit.system, { ...ALL, outOfOrder: true })
     await runAll(kit, kit.handler('good'), kit.handler('doomed'))
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
@@ -292,7 +292,7 @@ describe("a worker's dead letter", () => {
       kit,
       on('other', 'h', () => {}),
     )
-    await redrive(kit.system, ALL)
+    await redrive(kit.system, { ...ALL, outOfOrder: true })
     await runAll(kit, kit.handler('h'))
     const { handlers = [] } = (await showEvent(kit.system, { source: 'shop', key: 'a' })) ?? {}
     expect(handlers.map(({ status }) => status)).toEqual(['done', 'done'])

@@ -62,7 +62,7 @@ it("a redrive skips an event's successful handlers, even after their ledger rows
   await kit.until(() => kit.isDead('a'), MINUTE)
   expireLedger(kit)
   isFixed = true
-  await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true } }))
+  await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true }, outOfOrder: true }))
   await kit.drain()
   await worker.stop()
   expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
