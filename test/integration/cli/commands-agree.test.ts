@@ -1,4 +1,3 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { describe, expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents } from '../../../src/console/views/event-lists.ts'
@@ -17,6 +16,7 @@ import { checkRoutes } from '../../../src/ops/status/wiring-notes.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { HOUR } from '../../support/durations.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { ANN, createRecorder, LATER, startLossySystem } from '../../support/setups/lossy-system.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
@@ -205,7 +205,10 @@ describe("the console's search and timeline give an event one state", () => {
     'if it is parked in one handler, and dead in another (%s)',
     async ([holding = '', dying = '']) => {
       const { handler, refusing } = createRecorder()
-      const handlers = [handler(holding, 'order.placed', { onDeadLetter: 'hold' }), handler(dying, 'order.placed', CONTINUE)]
+      const handlers = [
+        handler(holding, 'order.placed', { onDeadLetter: 'hold' }),
+        handler(dying, 'order.placed', CONTINUE),
+      ]
       const world = await startLossySystem({ shop: { handlers } })
       refusing.add(`${holding} 1`).add(`${dying} 2`)
       await world.deliver({ key: '1', group: 'g' })

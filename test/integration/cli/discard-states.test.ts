@@ -1,9 +1,9 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystem } from '../../support/setups/system.ts'
 
 it('`discard --all` reports the events it skips, and the flag that would include them', async () => {

@@ -1,10 +1,10 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystem } from '../../support/setups/system.ts'
 
 it('a redrive whose send is cut off after Ctrl-C says so, and a second run finishes it', async () => {
@@ -12,10 +12,15 @@ it('a redrive whose send is cut off after Ctrl-C says so, and a second run finis
   onTestFinished(engine.stop)
   let isFixed = false
   const paid: unknown[] = []
-  const pay = on('order.placed', 'pay', ({ key }) => {
-    if (!isFixed) throw permanentError('refused')
-    paid.push(key)
-  }, CONTINUE)
+  const pay = on(
+    'order.placed',
+    'pay',
+    ({ key }) => {
+      if (!isFixed) throw permanentError('refused')
+      paid.push(key)
+    },
+    CONTINUE,
+  )
   const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const argv = ['redrive', '--all', '--yes', ...(await connectCommand(world.system))]

@@ -1,17 +1,22 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystem } from '../../support/setups/system.ts'
 
 it('the CLI keeps --system and --region in suggested commands', async () => {
   const engine = await startDynamo()
   onTestFinished(engine.stop)
-  const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
-    if (key === '1' && !redriven) throw permanentError('refused')
-  }, CONTINUE)
+  const pay = on(
+    'order.placed',
+    'pay',
+    ({ key }, { redriven }) => {
+      if (key === '1' && !redriven) throw permanentError('refused')
+    },
+    CONTINUE,
+  )
   const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const resources = await connectCommand({

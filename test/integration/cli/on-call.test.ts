@@ -1,4 +1,3 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -9,6 +8,7 @@ import { runCommand } from '../../support/command-line.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { createFakeQueue } from '../../support/services/fake-queue.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 import type { Service } from '../../support/setups/system.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
@@ -27,7 +27,10 @@ async function open(services: Record<string, Service>) {
 
 it('the redrive of a timed-out charge names its key, puts that danger first, and offers no replay', async () => {
   const timeout = Object.assign(new Error('no answer'), { name: 'TimeoutError' })
-  const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), { maxAttempts: 1, ...CONTINUE })
+  const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), {
+    maxAttempts: 1,
+    ...CONTINUE,
+  })
   const { write, run, type } = await open({ billing: { handlers: [charge] } })
   for (const key of ['1', '2']) await write({ key, group: 'g' })
   await run()

@@ -1,4 +1,3 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { execFileSync } from 'node:child_process'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
@@ -10,6 +9,7 @@ import { EXIT, runCommand } from '../../support/command-line.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { HARMFUL } from '../../support/project/pages.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystem, type TestSystem } from '../../support/setups/system.ts'
 import { serveParameters, startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
@@ -23,9 +23,14 @@ afterAll(() => engine.stop())
 const GROUP = "-a $(b) 'c' -- d"
 const COMMAND = /dynamodb-outbox ((?:[^`\n])*)/g
 
-const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
-  if (key === 'dead' && !redriven) throw permanentError('refused')
-}, CONTINUE)
+const pay = on(
+  'order.placed',
+  'pay',
+  ({ key }, { redriven }) => {
+    if (key === 'dead' && !redriven) throw permanentError('refused')
+  },
+  CONTINUE,
+)
 const SERVICES = { shop: { handlers: [pay] } }
 
 /**

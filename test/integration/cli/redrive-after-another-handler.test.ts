@@ -1,9 +1,9 @@
-import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
+import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 import { upTo } from '../../support/up-to.ts'
 

@@ -19,7 +19,10 @@ const isRelayed = (kit: WiredWorkers, data: string) => row(kit, data)?.shard ===
 const isDead = (kit: WiredWorkers, data: string) => row(kit, data)?.shard?.S?.startsWith('d#') === true
 const waiting = ({ rows }: WiredWorkers) => rows.items().filter(({ shard }) => shard !== undefined).length
 const redriveRow = ({ shared: { client: dynamo, tableName: outboxTable, clock } }: WiredWorkers, id = '') =>
-  redrive({ dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock }, { select: { ids: [id] }, by: 'me', outOfOrder: true })
+  redrive(
+    { dynamo, sqs: new SQSClient(), outboxTable, consumers: [], clock },
+    { select: { ids: [id] }, by: 'me', outOfOrder: true },
+  )
 
 describe('a worker that polls the outbox table', () => {
   it('handles groups concurrently, keeping the order within each group', async () => {
