@@ -43,6 +43,6 @@ export async function upgradeTemplate(folder: string): Promise<string> {
 export async function verifyOnce(stack: string): Promise<void> {
   const FunctionName = await resourceId('OutboxVerifier8A659242', stack)
   const { Payload } = await lambda.send(new InvokeCommand({ FunctionName }))
-  const report: unknown = JSON.parse(Payload?.transformToString() ?? '')
-  assert.deepEqual(report, { unaccounted: 0, unchecked: [], isLate: false })
+  const { unaccounted, unchecked, isLate } = JSON.parse(Payload?.transformToString() ?? '')
+  assert.deepEqual({ unaccounted, unchecked, isLate }, { unaccounted: 0, unchecked: [], isLate: false })
 }
