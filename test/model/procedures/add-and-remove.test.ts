@@ -51,6 +51,7 @@ async function rollBack(seed: number, from: 'deployedAt' | 'rolledBackAt') {
   await shop.pass(HOUR + 15 * MINUTE)
   await shop.deploy(newer, { orders: 4 })
   const page = await shop.read(`${PAGE}#roll-back`, {
+    'redrive --handler': 'redrive --out-of-order --handler',
     '2h': new Date({ deployedAt, rolledBackAt }[from]).toISOString(),
   })
   await page.confirm('redrive --handler shop/-')

@@ -50,7 +50,7 @@ it('the audit finds effects that are lost, repeated or late, and events that are
   for (const name of ['late', 'next']) await shop.place('own', name)
   await shop.pass(MINUTE)
   shop.fix()
-  await shop.type('redrive --group own --yes')
+  await shop.type('redrive --group own --out-of-order --yes')
   await shop.type('replay --source billing --group own --handler shipping/prepare-parcel --force --again --yes')
   await shop.pass(MINUTE)
   await shop.deploy({ consumers: { shipping: { isEnabled: false } } })

@@ -211,7 +211,7 @@ it('without `ignore`, an event of a moved type becomes a dead letter, and a redr
   await shop.deploy({ consumers: { shop: { handlers: staying(shop.app) }, Mail: { isEnabled: true } } }, BRIEFLY)
   shop.app.failing.clear()
   await shop.pass(45 * MINUTE)
-  expect((await shop.json('redrive --handler shop/- --yes')).done).toBeGreaterThanOrEqual(2)
+  expect((await shop.json('redrive --handler shop/- --out-of-order --yes')).done).toBeGreaterThanOrEqual(2)
   await shop.pass(MINUTE)
   expect(reportsOf(shop)).toEqual(['r1', 'r2'])
 })

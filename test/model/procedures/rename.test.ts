@@ -115,12 +115,12 @@ describe.each(SEEDS)('seed %i', (seed) => {
   })
 })
 
-it('without the first two steps, a held group is overtaken, and a retry of another handler runs twice', async () => {
+it('without the first two steps, a held group keeps its order, but a retry of another handler runs twice', async () => {
   const shop = openShop(1)
   await shop.start()
   await rename(shop, 'charge')
   const { late, twice } = await shop.redriveAndFinish(['dead'])
-  expect(kindsOf(late)).toEqual(['charge', 'prepare-parcel'])
+  expect(late).toBeUndefined()
   expect(twice).toEqual(['charge retrying', 'prepare-parcel retrying'])
 })
 

@@ -18,8 +18,9 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const page = await shop.read('operate/dead-letters.md', { ...NAMES, '3fa9c1d2': idOf(shop, 'poison') })
     await page.next('dead-letters', 1)
     shop.fix()
-    expect((await page.next('redrive')).words).toContain('Later events')
-    await page.next('redrive')
+    expect((await page.next('redrive', 1)).words).toContain('Later events')
+    await page.next('redrive', 1)
+    await page.type('redrive --handler shop/confirm --out-of-order --yes')
     await page.next('discard')
     const group = await shop.read(`${RUNBOOK}#a-dead-letter-belongs-to-a-group`, { 'customer-9': 'held' })
     await group.next('dead-letters', 1)
@@ -172,7 +173,7 @@ describe('an event that the consumer has handled, and another destination has re
 
   it('leaves the newer state there if you follow "Later events"', async () => {
     const { shop, page, received, id } = await openRejected()
-    expect((await page.next('redrive')).words).toContain('Later events')
+    expect((await page.next('redrive', 1)).words).toContain('Later events')
     page.says('discard with `--handler relay` and without `--unfinished`')
     expect((await page.type('show shop --group own', 'any')).words).toContain(idOf(shop, 'new'))
     await page.type(`discard ${id} --handler relay --reason outdated --yes`)
@@ -181,9 +182,10 @@ describe('an event that the consumer has handled, and another destination has re
     expect(received.at(-1)).toBe('new')
   })
 
-  it('control: restores the older state there if you only redrive', async () => {
+  it('control: restores the older state there only if you add --out-of-order', async () => {
     const { shop, page, received } = await openRejected()
-    await page.next('redrive --handler relay --failure "must be shorter" --yes')
+    await page.next('redrive --handler relay --failure "must be shorter" --yes', 1)
+    await shop.type('redrive --handler relay --out-of-order --yes')
     expect(await shop.finish()).toEqual({})
     expect(received.at(-1)).toBe('old')
   })

@@ -27,7 +27,7 @@ describe('a schema has rejected a price, and a later price was handled', () => {
     const prices: string[] = []
     const version = (currency: z.ZodType): Handler => {
       const PriceSet = defineEvent({ type: 'price.set', schema: z.looseObject({ name: z.string(), currency }) })
-      return on(PriceSet, 'send-confirmation', ({ data }) => void prices.push(data.name))
+      return on(PriceSet, 'send-confirmation', ({ data }) => void prices.push(data.name), { onDeadLetter: 'continue' })
     }
     await release(shop, version(z.string()))
     await publish(shop, 'price.set', 'old')
@@ -46,9 +46,12 @@ describe('a schema has rejected a price, and a later price was handled', () => {
     expect(prices).toEqual(['new'])
   })
 
-  it('a redrive without that check restores the old price', async () => {
+  it('a redrive without that check keeps the old price, unless it has --out-of-order', async () => {
     const { shop, prices, page } = await fixTheSchema()
-    await page.confirm('redrive')
+    await page.confirm('redrive', 1)
+    await shop.pass(MINUTE)
+    expect(prices).toEqual(['new'])
+    await shop.type('redrive --all --out-of-order --yes')
     await shop.pass(MINUTE)
     expect(prices).toEqual(['new', 'old'])
   })

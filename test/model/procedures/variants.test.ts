@@ -121,6 +121,6 @@ it('events that a wrong mapping of attributes has rejected are redriven with the
   await shop.deploy(old.route(), BRIEFLY)
   await shop.place('a')
   await untilSent(shop)
-  await shop.type('redrive --handler relay --yes')
+  await shop.type('redrive --handler relay --out-of-order --yes')
   expect(await shop.redriveAndFinish()).toEqual({ late: expect.arrayContaining(['export rejected']) })
 })
