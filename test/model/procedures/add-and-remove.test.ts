@@ -94,6 +94,9 @@ describe.each(SEEDS)('seed %i', (seed) => {
         ...['index', 'count'].map((name) => shop.app.handler('order.placed', name, { replayable: name === 'index' })),
       ),
     )
+    shop.fix()
+    await shop.type('redrive --all --yes')
+    await shop.pass(6 * MINUTE)
     for (const flags of ['shop/index', 'shop/count --missing']) {
       const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': `${flags} --yes` })
       page.says('If it leaves out pending events, run it again')
@@ -145,6 +148,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     page.says('Handle both types until no old event is left')
     await release([lenient, v2], publishing('mail.v2'))
     shop.fix()
+    await shop.type('redrive --all --yes')
     await shop.pass(10 * MINUTE)
     await release([v2], {}, ['mail'])
     await (await shop.read(`${PAGE}#remove-a-handler`, { confirm: 'send-confirmation' })).next('discard', 'any')

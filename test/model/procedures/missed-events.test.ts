@@ -80,7 +80,10 @@ describe('a handler has paid and then thrown, two days before the recovery from 
     shop.fix()
     await release(shop, [pay])
 
-    const page = await shop.read(`${PAGE}#roll-back`, { '2h': deployedAt, 'redrive --handler': 'redrive --out-of-order --handler' })
+    const page = await shop.read(`${PAGE}#roll-back`, {
+      '2h': deployedAt,
+      'redrive --handler': 'redrive --out-of-order --handler',
+    })
     const list = 'discard --handler shop/send-confirmation --retrying --reason "already done"'
     page.says(`the dry run of \`${list}\` lists them`)
     page.says("Use the handler's own name, even if the event is also a dead letter under `shop/-`")

@@ -49,8 +49,8 @@ describe('a handler that works in pages is renamed, and its events are replayed 
     expect(await renameAndReplay('after step 4')).toEqual(['first', 'second'])
   })
 
-  it("control: it loses its order if the replay is still queued, even with 'hold'", async () => {
-    expect(await renameAndReplay('before step 4')).toEqual(['second', 'first'])
+  it('a held group also keeps it if the replay is still queued', async () => {
+    expect(await renameAndReplay('before step 4')).toEqual(['first', 'second'])
   })
 })
 

@@ -110,7 +110,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await shop.perform(() => shop.publish(eventOf('order.returned', { name: 'returned', n: 1, group: 'own' })))
     await shop.place('own', 'behind')
     await shop.pass(HOUR + 5 * MINUTE)
-    const page = await shop.read(`${RUNBOOK}#newdeadrows-deadrows`, { 'must be shorter': 'route' })
+    const page = await shop.read(`${RUNBOOK}#newdeadrows-deadrows`, { '"must be shorter"': 'route --out-of-order' })
     await page.next('dead-letters', 1)
     const handlers = [app.prepareParcel(), app.handler('order.returned', 'refund')]
     await shop.deploy({ consumers: { shipping: { handlers } } }, { orders: 4 })
