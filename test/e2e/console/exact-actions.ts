@@ -60,6 +60,7 @@ export async function useFormsOnce(page: Page, folder: string): Promise<void> {
   // The first click's request has ended before the second click comes.
   await page.getByRole('button', { name: 'Send' }).click()
   await shows(page, 'Sent.')
+  await page.getByRole('button', { name: 'Send' }).hover()
   await page.mouse.down({ clickCount: 2 })
   await page.mouse.up({ clickCount: 2 })
   await shop.write({ key: 'last', data: 'other' })
