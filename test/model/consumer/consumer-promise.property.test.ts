@@ -20,7 +20,7 @@ const START = 'Start'
 type Act = (event: Event, context: HandlerContext, process: Process) => unknown
 type Options = {
   readonly act: Act
-  /** Returns true for the SDK commands that should currently fail with `AccessDeniedException`. */
+  /** Returns true for the SDK commands that should currently fail: a commit with an outage, and others with a denial. */
   readonly refuses?: (command: string) => boolean
 }
 
@@ -42,7 +42,13 @@ function openQueue({ act, refuses = () => false }: Options) {
     return Object.assign(Object.create(client), {
       send: (command: object, options?: object) =>
         refuses(command.constructor.name)
-          ? Promise.reject(awsError('AccessDeniedException'))
+          ? Promise.reject(
+              awsError(
+                command.constructor.name === 'TransactWriteItemsCommand'
+                  ? 'ThrottlingException'
+                  : 'AccessDeniedException',
+              ),
+            )
           : send.call(client, command, options),
     })
   }

@@ -37,16 +37,13 @@ export function openCommitSite(runner: (typeof COMMITTERS)[number], handle: (tur
   const runs: Run[] = []
   let hasNextRun = false
 
-  const run = async (process: Process, event: Event, { attempt, cursor, commit, signal }: HandlerContext) => {
+  const run = async (process: Process, event: Event, { attempt, cursor, commit }: HandlerContext) => {
     if (nameOf(event) === 'g2') {
       hasNextRun = true
       return
     }
-    // `processOnce` has no signal of its own.
-    const untilDeadline = () =>
-      runner === 'processOnce'
-        ? process.clock.sleep(DEADLINE_MS)
-        : new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))
+    // A handler that waits for `ctx.signal` could no longer commit.
+    const untilDeadline = () => process.clock.sleep(DEADLINE_MS)
     const one: Run = { attempt, cursor }
     const before = runs.push(one) - 1
     try {

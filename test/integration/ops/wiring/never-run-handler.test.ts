@@ -162,6 +162,7 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
         source: 'mail',
         handlers: ['mail/send'],
         missing: change !== 'a new consumer',
+        force: true,
         by: 'ann',
         onEstimate: () => true,
       },

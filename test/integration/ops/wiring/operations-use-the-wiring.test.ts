@@ -78,7 +78,7 @@ describe('an unknown handler name', () => {
   it("is rejected by the CLI if the consumer's SSM parameter lists its handlers", async () => {
     const { system, where, order } = await open()
     await order('1')
-    const line = 'replay --source shop --handler shop/pya --by ann --yes'.split(' ')
+    const line = 'replay --source shop --handler shop/pya --force --by ann --yes'.split(' ')
     const warned = await runCommand([...line, ...where])
     expect(warned.code).toEqual(0)
     expect(warned.err.replace(/\s+/g, ' ')).toEqual(expect.stringContaining('Known handlers: shop/pay.'))
@@ -295,7 +295,7 @@ it('`status` lists unrouted event types and interrupted replays', async () => {
     expect(await replay(system, { ...options, group: 'g', signal: stop.signal, onProgress })).toMatchObject({
       whole: false,
     })
-    const flag = options === MISSING ? ' --missing' : ''
+    const flag = options === MISSING ? ' --missing --force' : ' --force'
     const command = `replay --source shop --group g --handler shop/pay --per-second 1000${flag}`
     expect(await readStatus(system)).toMatchObject({
       concerns: [],

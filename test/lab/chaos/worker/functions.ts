@@ -10,6 +10,7 @@ import {
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
 import { createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
+import { isDenial } from '../../../../src/transaction/failures/explain-refusal.ts'
 import { runWorker } from '../../../../src/worker/index.ts'
 import {
   COMMITTING,
@@ -120,7 +121,7 @@ function handlersOf(processContext: ProcessContext, name: string) {
 
 type Call = { readonly handler: string; readonly event: Event<EventData>; readonly ctx: HandlerContext }
 
-/** Errors of `ctx.commit` that use up no attempt. */
+/** Errors of `ctx.commit` that use up no attempt, unless they report a denial. */
 const PASSING = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNOWN'] as const
 
 /** How often a handler has blocked the event loop of this process. */
@@ -146,6 +147,11 @@ async function run(processContext: ProcessContext, call: Call): Promise<void> {
   try {
     await injectHandlerFault(processContext, handlerFault, ctx.attempt)
     const work = COMMITTING.has(handler) ? commitEffect(processContext, call) : actOutside(processContext, call)
+    // A denied commit uses up an attempt, even if the handler swallows it.
+    work.catch((error: unknown) => {
+      if (isOutboxError(error, 'UNAVAILABLE') && isDenial(String(error.details?.reason)))
+        processContext.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
+    })
     await (handlerFault?.kind === 'swallows' ? work.catch(() => {}) : work)
     // Only for handlers that commit. Otherwise, the effect outside of AWS would be repeated.
     if (handlerFault?.kind === 'throws-after' && COMMITTING.has(handler)) throw new Error('throws after its commit')
