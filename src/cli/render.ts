@@ -128,10 +128,10 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
 
   const table = createTable(kept(head))
   for (let at = 0; at < entries.length; ) {
-    const content = texts[at]
+    const content = texts[at] ?? ''
     const others = texts.findIndex((text, n) => n > at && text !== content)
     const end = others === -1 ? entries.length : others
-    table.push(...together(rows.slice(at, end).map(kept)), [{ content, colSpan: kept(head).length }])
+    table.push(...together(rows.slice(at, end).map(kept)), ...together([[asBlock(content)]], kept(head).length))
     at = end
   }
   return `${table.toString()}\n`
@@ -156,12 +156,24 @@ function fitted(head: Row, rows: readonly Row[], wide: number, width: number): r
 }
 
 /**
- * Suppresses the lines that cli-table3 draws between rows. Merging the rows into multi-line cells would look the same,
- * but takes cubic time to render.
+ * Turns rows into one table row for each line of text, without rules between them. Cells with several lines would look
+ * the same, but cli-table3 takes cubic time to draw them.
  */
-function together(rows: readonly Row[]): Table.Cell[][] {
+function together(rows: readonly Row[], colSpan = 1): Table.Cell[][] {
   const chars = { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' }
-  return rows.map((row, n) => row.map((content) => (n === 0 ? content : { content, chars })))
+  return rows.flatMap(linesOf).map((line, n) => line.map((content) => ({ content, colSpan, ...(n > 0 && { chars }) })))
+}
+
+function linesOf(row: Row): readonly Row[] {
+  const cells = row.map((cell) => cell.split('\n'))
+  const height = cells.reduce((most, lines) => Math.max(most, lines.length), 1)
+  return Array.from({ length: height }, (_, n) => cells.map((lines) => lines[n] ?? ''))
+}
+
+/** Pads all lines to one width. cli-table3 would otherwise widen the columns line by line, and round each time. */
+function asBlock(text: string): string {
+  const width = longestLine(text)
+  return text.replace(/[^\n]+/g, (line) => line + ' '.repeat(width - stringWidth(line)))
 }
 
 /**
