@@ -2,6 +2,7 @@ import { isClockSkew } from '../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-operation.ts'
 import { isKeyReason, UNUSABLE_KEY } from '../aws/unusable-key.ts'
 import { errorName, isOutboxError, OutboxError } from '../base/errors.ts'
+import { DeniedRead } from '../ops/unchecked.ts'
 import { classifyError, TOO_LARGE } from '../transaction/failures/classify-error.ts'
 import { ProfileError } from './profile-failure.ts'
 
@@ -11,8 +12,10 @@ import { ProfileError } from './profile-failure.ts'
  */
 export function explainError(error: unknown): string {
   const name = errorName(error)
-  const text = error instanceof Error ? error.message : ''
+  const text = messageOf(error)
   if (isOutboxError(error) || name === 'UsageError' || error instanceof ProfileError) return text
+  // AWS's own message can name another action, such as kms:Decrypt.
+  if (error instanceof DeniedRead) return missingPermission(messageOf(error.cause), text)
 
   if (isClockSkew(error))
     return 'AWS rejected the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
@@ -38,6 +41,8 @@ export function explainError(error: unknown): string {
 
   return explainConnection(error) ?? explainResponse(error) ?? explainFile(error) ?? otherwise(name)
 }
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : '')
 
 /** The library names an invalid option as its callers pass it. If a flag in `typed` has set it, name that flag instead. */
 export function withFlagName(error: unknown, typed: object): unknown {
@@ -92,9 +97,12 @@ const NOT_FOUND: ReadonlySet<string> = new Set([
  * Extracts the action and resource from an IAM denial such as "User: … is not authorized to perform: dynamodb:Query on
  * resource: arn:… because …".
  */
-function missingPermission(text: string): string {
+function missingPermission(
+  text: string,
+  otherwise = 'A permission is missing. The documentation lists the permissions of each command.',
+): string {
   const [, action, resource] = /perform: ([\w-]+:\w+)(?: on resource: (\S+))?/.exec(text) ?? []
-  if (action === undefined) return 'A permission is missing. The documentation lists the permissions of each command.'
+  if (action === undefined) return otherwise
   const where = resource === undefined ? '' : ` on ${resource.replace(/[.,]$/, '')}`
   return `Missing permission: ${action}${where}. Ask for it, or use another role (AWS_PROFILE).`
 }

@@ -13,11 +13,29 @@ export type WithSkippedChecks = {
 
 export const NO_OUTBOX = 'the outbox table: none is known (--outbox-table)'
 
-export function isDenied(error: unknown): boolean {
-  return errorName(error).startsWith('AccessDenied')
+/** IAM has denied a read to an operation that changes data: see `requireReads`. It keeps the name of the SDK's error. */
+export class DeniedRead extends Error {
+  /** Undefined for a read of a queue. */
+  readonly tableName: string | undefined
+
+  constructor(permission: string, tableName: string | undefined, cause: unknown) {
+    super(`Missing permission: ${permission}. Ask for it, or use another role (AWS_PROFILE).`, { cause })
+    this.name = errorName(cause)
+    this.tableName = tableName
+  }
 }
 
-/** Awaits a read. If IAM denies it, adds `what` to `unchecked` and returns undefined. */
+/** Whether IAM has denied a request that the operation may skip. */
+export function isDenied(error: unknown): boolean {
+  return errorName(error).startsWith('AccessDenied') && !(error instanceof DeniedRead)
+}
+
+/** Ignores the failure of a read, unless the operation must stop for it. */
+export function ignoreUnlessRequired(error: unknown): undefined {
+  if (error instanceof DeniedRead) throw error
+}
+
+/** Awaits a read. If IAM denies it, adds `what` to `unchecked` and returns undefined. An operation that changes data throws instead. */
 export async function ifAllowed<Result>(
   read: Promise<Result>,
   what: string,

@@ -7,6 +7,7 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
+import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
 import { holdText, releaseOf } from '../../ops/stored-messages/held-groups.ts'
 import { systemCommand } from '../command.ts'
@@ -58,7 +59,7 @@ export function deadLettersCommand(io: Io): Command {
         describeSummary(found, { each, seen, cause, deployed }),
       ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
-      ok: items.length + found.hidden === 0,
+      ok: items.length + found.hidden + unlistedLedgers(found.unchecked).length === 0,
     }
   })
 

@@ -114,6 +114,10 @@ export function forgetCommand(io: Io): Command {
   addEventName(command)
     .option('--related', 'also erase all its effects: the events that its handlers wrote, and so on')
     .option(
+      '--no-related',
+      'leave its effects as they are. Without either flag, effects that keep their data mean exit code 1',
+    )
+    .option(
       '--undelivered',
       'also erase events that are not finished, or only queued. Your consumers then skip them, unless a message arrives within 5 seconds of being sent',
     )

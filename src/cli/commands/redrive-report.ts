@@ -7,6 +7,7 @@ import { readPauses } from '../../ops/pause/pause.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { NO_LEDGER } from '../../ops/show/list-retries.ts'
 import { itemState } from '../../ops/state-names.ts'
+import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import type { DeadItem, HandlerCounts } from '../../ops/stored-messages/dead-item.ts'
 import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
@@ -141,7 +142,8 @@ function isComplete(
   { filter, ids, ambiguous, summary, outcomes, discarded }: ActionResult,
   target: Context['target'],
 ): boolean {
-  const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
+  const hasSeenAll = summary.hidden === 0 && unlistedLedgers(summary.unchecked).length === 0
+  const isWhole = ids === undefined ? hasSeenAll : summary.missing === undefined
   const foundNone = outcomes.length + discarded.length === 0
   const isElsewhere = foundNone && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
   return isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0

@@ -9,7 +9,8 @@ import { GROUPS_IN_WARNING, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import type { DeadItem } from '../../ops/stored-messages/dead-item.ts'
-import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
+import { DeniedRead } from '../../ops/unchecked.ts'
+import { addConfirmOptions, type ConfirmFlags, describeEarlyEnd, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import type { FoundSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
@@ -207,6 +208,15 @@ async function act(
     io,
     { systemFlags, takesParked: parked === true || ids !== undefined },
     (resumption) => actOnSelection(name, system, request, { resumption, ...internals }).finally(progress.end),
-  ).catch((error: unknown) => reportPartialFailure(io, error, outcomes, done))
+  ).catch((error: unknown) => {
+    // Like `status` and `dead-letters`, a selection without ids exits with 1 if it cannot see a ledger's dead letters.
+    if (ids !== undefined || outcomes.length > 0 || !isLedgerDenied(system, error))
+      return reportPartialFailure(io, error, outcomes, done)
+    io.err(`${describeEarlyEnd(io, error)} Nothing was ${done}.\n`)
+  })
   return summary && { ...selected, summary, outcomes, discarded }
+}
+
+function isLedgerDenied({ outboxTable }: Context['system'], error: unknown): boolean {
+  return error instanceof DeniedRead && error.tableName !== undefined && error.tableName !== outboxTable
 }

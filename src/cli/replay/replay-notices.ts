@@ -47,8 +47,9 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
     if (events !== undefined) return
 
     say(await readContinuationNotice(system, request), continuation)
-    // Once `--missing` reads events, its result has the horizon under "Not checked".
-    if (isEstimate || !missing) say(await readHorizonNotice(system, consumer, request))
+    // Once `--missing` or a dry run with --from reads events, its report has the horizon under "Not checked".
+    const isInReport = !isEstimate && (missing || (dryRun && request.from !== undefined))
+    if (!isInReport) say(await readHorizonNotice(system, consumer, request))
   }
 
   const onChosen: ReplayObserver['onChosen'] = (handlers) => {

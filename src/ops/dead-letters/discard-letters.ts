@@ -12,7 +12,6 @@ import { readDeadLetter } from '../stored-messages/read-copy.ts'
 import type { LetterTarget, Resolution, ResolveLetters } from '../stored-messages/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, consumerPart } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { namesakesOf, runsHandler } from '../wiring/namesakes.ts'
 import type { Selector } from './choose-letters.ts'
@@ -33,7 +32,6 @@ import type { UnstoppedHandlers } from './unstopped-handlers.ts'
 /** What all discards of one command share. */
 type Discarding = {
   readonly system: CheckedSystem
-  readonly unchecked: SkippedChecks
   readonly unstopped: UnstoppedHandlers
   readonly act: HistoryEntry
   readonly judge: Selector
@@ -43,9 +41,6 @@ type Discarding = {
   readonly retentions: Map<string, Promise<number>>
 }
 
-const DENIED =
-  'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
-
 /**
  * Creates the function that discards dead letters. `judge` tells whether the operator's selection includes a row. If a
  * row has joined a hold since it was listed, `onNewHold` gets it before the write.
@@ -54,7 +49,7 @@ const DENIED =
  * `onError`, and gives that dead letter the outcome `left`.
  */
 export function createDiscard(
-  { system, unchecked, unstopped }: Pick<Discarding, 'system' | 'unchecked' | 'unstopped'>,
+  { system, unstopped }: Pick<Discarding, 'system' | 'unstopped'>,
   act: HistoryEntry,
   judge: Selector,
   onError: (error: unknown) => void,
@@ -62,7 +57,6 @@ export function createDiscard(
 ): ResolveLetters {
   const discarding: Discarding = {
     system,
-    unchecked,
     unstopped,
     act,
     judge,
@@ -141,7 +135,7 @@ async function addMissingRows(discarding: Discarding, letter: DeadLetter, copy: 
   const mayClose = ({ row }: LedgerEntry): boolean => row === undefined
   for (const name of missing) {
     const entry = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
-    await ifAllowed(closeRow(discarding, entry, mayClose), DENIED, discarding.unchecked)
+    await closeRow(discarding, entry, mayClose)
   }
 }
 
@@ -199,6 +193,6 @@ async function sampleConsumers(ledger: LedgerTable): Promise<ReadonlySet<string>
 
 /** Returns the longest retention of the ledger's consumers in seconds, or 0 if it is unknown. */
 async function readRetention(ledger: LedgerTable): Promise<number> {
-  const manifests = (await ifAllowed(readManifests(ledger), 'manifests', new Set())) ?? []
+  const manifests = await readManifests(ledger)
   return Math.max(0, ...manifests.map(({ keepSeconds }) => keepSeconds))
 }

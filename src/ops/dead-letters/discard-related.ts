@@ -7,6 +7,7 @@ import { separatorText } from '../find/pasted-id.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import { type Search, type SearchOptions, withUnread } from '../find/search.ts'
 import { NOT_IN_SOURCE } from '../format.ts'
+import { requireReads } from '../required-reads.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { createResumption, type Resumption } from '../stored-messages/resumption.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
@@ -85,7 +86,7 @@ export function checkStop(
 ): { readonly system: CheckedSystem; readonly act: HistoryEntry; readonly search: Search } {
   checkOptions('discardRelated', options, OPTIONS)
   checkBooleans(options, ['dryRun', 'scanLedgers'])
-  const system = checkSystem('discardRelated', outbox)
+  const system = requireReads(checkSystem('discardRelated', outbox))
   const { by, reason, handler } = options
   if (reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   if (handler !== undefined && !isText(handler))

@@ -7,7 +7,6 @@ import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { hasCursor, hasIdOfSqs } from '../stored-messages/paged-letters.ts'
 import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 
 /**
  * Finds the dead letters that `redrive --as` must not send, because the handler's new name has discarded their events.
@@ -23,16 +22,14 @@ export type DiscardCheck = {
   readonly warnings: (maxIds: number | undefined) => readonly string[]
 }
 
-const DENIED = 'whether the new name has discarded an event: that needs dynamodb:Query on the ledger'
-
-export function createDiscardCheck(from: string, as: string, unchecked: SkippedChecks): DiscardCheck {
+export function createDiscardCheck(from: string, as: string): DiscardCheck {
   const found = new Map<string, DeadItem>()
   let hasPages = false
   let isHeld = false
 
   const check = async (target: LetterTarget): Promise<readonly LetterTarget[]> => {
     const { ledger, id, name, tag, item, hold } = target.letter
-    const { ledgerEntries = [], forgotten } = (await ifAllowed(readEvent(ledger, id), DENIED, unchecked)) ?? {}
+    const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const old = ledgerEntries.find((one) => one.name === name)
     const renamed = ledgerEntries.find((one) => one.name === as)
     if (forgotten || renamed === undefined || !dropsUnhandled(renamed.row, ledger.clock.now())) return []

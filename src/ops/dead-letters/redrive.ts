@@ -9,6 +9,7 @@ import { pluralize } from '../format.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { requireReads } from '../required-reads.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../row-summary.ts'
 import {
   checkSelection,
@@ -252,7 +253,7 @@ export async function actOnSelection(
   options: RedriveOptions & SendOptions & DiscardOptions,
   { tree, onUncertain, onDiscarded, maxGroups, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
-  const system = checkSystem(action, outbox)
+  const system = requireReads(checkSystem(action, outbox))
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
   const typed = checkSelection(`${action}.select`, options.select)
   if (action === 'discard') checkSingleValues('discard.select', typed)
@@ -308,7 +309,7 @@ export async function actOnSelection(
     report,
     checkWaits,
     calls,
-    discarded: as === undefined ? undefined : createDiscardCheck(from, as, unchecked),
+    discarded: as === undefined ? undefined : createDiscardCheck(from, as),
     unchecked,
     warnings,
     otherHandlers: createOtherHandlerWarnings(),
@@ -374,7 +375,7 @@ async function actOnRows(
   { system, action, select, dryRun, outOfOrder, signal, pace, report, unchecked, checkWaits, calls }: ActionRun,
   entry: HistoryEntry,
 ): Promise<void> {
-  const retention = createRowRetention(system, unchecked)
+  const retention = createRowRetention(system)
   const change = async (row: RowSummary): Promise<RowChange> =>
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])

@@ -7,7 +7,7 @@ import { readFromAllLedgers } from '../store/read-event.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import { isDenied, type SkippedChecks } from '../unchecked.ts'
+import { ignoreUnlessRequired, type SkippedChecks } from '../unchecked.ts'
 import { describeOldRuns, type FirstRun, findOldRuns } from './old-runs.ts'
 import { earliest, findUncertainRun, type UncertainRun } from './uncertain-runs.ts'
 
@@ -84,12 +84,10 @@ async function readStoredRows(
   return rows
 }
 
-/** These reads only add warnings, so their failure must not fail the redrive. */
+/** These reads only add warnings, so a passing fault must not fail the redrive. */
 function reportUnread({ unchecked }: Check, error: unknown): undefined {
-  const why = isDenied(error)
-    ? 'that needs dynamodb:BatchGetItem and Query on the ledger'
-    : `the ledger could not be read (${errorName(error)})`
-  unchecked.add(`whether earlier attempts timed out or crashed: ${why}`)
+  ignoreUnlessRequired(error)
+  unchecked.add(`whether earlier attempts timed out or crashed: the ledger could not be read (${errorName(error)})`)
 }
 
 /** Adds a dead letter's old and uncertain runs to the findings. Returns its note, if it has an uncertain run. */

@@ -7,7 +7,6 @@ import type { FoundEvent } from '../find/find-event.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { ifIndexReadable } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
@@ -66,8 +65,8 @@ async function readBlockers(system: CheckedSystem, queue: Queue, group: Group, h
     .filter(({ name }) => queue.hasHandler(name))
     .map(({ id, event }) => ({ id, sequence: event?.sequence ?? 0 }))
 
-  const found = await ifAllowed(searchGroup(system, queue, group, handler), 'other events', new Set())
-  return { isWhole: false, lastHandled: 0, ...found, events: [...retrying, ...(found?.events ?? [])] }
+  const found = await searchGroup(system, queue, group, handler)
+  return { ...found, events: [...retrying, ...found.events] }
 }
 
 /**

@@ -5,7 +5,7 @@ import { queueHash, readSent, type SentRecord } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
@@ -20,18 +20,15 @@ import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts
 /** The deployed consumers and routes, plus `sent`: when and where the relay sent each event, keyed by event id. */
 export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, SentRecord> }
 
-/**
- * Reads which destinations the relay sent the events to. If IAM denies a read, the result lacks that data. `forget`
- * then warns about more queues that may still contain the events.
- */
+/** Reads which destinations the relay sent the events to. */
 export async function readDeliveries(system: CheckedSystem, events: readonly FoundEvent[]): Promise<Deliveries> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const relayed = events.flatMap(({ id, row }) => (row?.summary.state === 'relayed' ? [{ id, row: row.summary }] : []))
   const byKey = new Map(relayed.map((event) => [keyText(event.row), event]))
   const keys = Array.from(byKey.values(), ({ row }) => itemKey(row))
-  const [wiring, items = []] = await Promise.all([
+  const [wiring, items] = await Promise.all([
     readWiring(system, new Set()),
-    ifAllowed(batchRead({ client, tableName, clock }, keys, { ConsistentRead: true }), 'sent', new Set()),
+    batchRead({ client, tableName, clock }, keys, { ConsistentRead: true }),
   ])
 
   const sent = new Map<string, SentRecord>()

@@ -5,8 +5,9 @@ import type { RowNames } from '../../table/row.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
-import { partlyReadText, type Search, type SearchOptions } from '../find/search.ts'
+import type { Search, SearchOptions } from '../find/search.ts'
 import { shellQuote } from '../format.ts'
+import { requireReads } from '../required-reads.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
 import { createRowRetention } from '../store/row-retention.ts'
@@ -25,6 +26,7 @@ import {
   notErased,
   type Remnant,
   remnantsInEffects,
+  remnantsInKeptEffects,
   remnantsInRelay,
   remnantsInTables,
   unreachableData,
@@ -49,7 +51,10 @@ export type ForgetOptions = SearchOptions & {
    * The report lists those that it can find in `queuedFor`. Default: false.
    */
   readonly undelivered?: boolean
-  /** Also erases the event's direct and indirect follow-up events. Default: they are only listed. */
+  /**
+   * `true` also erases the event's direct and indirect follow-up events. `false` says that they are to keep their data.
+   * Default: they keep it, and `remains` reports that.
+   */
   readonly related?: boolean
   /** Reports which events would be forgotten, and changes nothing. Default: false. */
   readonly dryRun?: boolean
@@ -104,9 +109,7 @@ const CONCURRENCY = 8
  * Deletes the data of one event or a whole group, for a privacy request. It covers the outbox, the ledgers with their
  * stored dead letters and cursors, and the dead-letter queues. The selected events are completely deleted if the report
  * has neither `remains` nor `unchecked`. A group does not include the timers and scheduled events that a producer
- * wrote, so forget those one by one. With a key or a sequence number, also set `scanLedgers`. Otherwise, in a ledger
- * above 1 MB, an earlier event with that name and its follow-up events, such as timers, can keep their data, and the
- * report does not say so.
+ * wrote, so forget those one by one. For a key, a group or a sequence number, a ledger above 1 MB needs `scanLedgers`.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
  * a dead letter. But after 30 days, a key no longer finds a dead outbox row in a group, such as a worker's dead letter,
@@ -137,10 +140,7 @@ type TracedReport = {
   readonly unerased: ReadonlySet<string>
   /** Finds the destinations that `forget` cannot reach. */
   readonly trace: () => Promise<readonly UnreachableEvent[]>
-  /**
-   * Names the ledgers that may have earlier events with the same key, the attributes that a message lost when its group
-   * was resumed, and unrelated DLQs with delayed messages.
-   */
+  /** Names the attributes that a message lost when its group was resumed, and unrelated DLQs with delayed messages. */
   readonly warnings: readonly string[]
 }
 
@@ -190,7 +190,7 @@ export async function forgetAndTrace(
     report: buildReport(call, selection, erasure, { queuedFor, remains }),
     unerased: new Set(erasure.unerased.keys()),
     trace: () => traceUnreachable(call.system, recipients, events),
-    warnings: [...reuseWarnings(call), ...erasure.warnings],
+    warnings: [...erasure.warnings],
   }
 }
 
@@ -204,7 +204,7 @@ function checkCall(
   const options = { ...checkOptions('forget', givenOptions, OPTIONS) }
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
-  const system = checkSystem('forget', givenSystem)
+  const system = requireReads(checkSystem('forget', givenSystem))
   const act = historyEntry('forget', { by: options.by, reason: options.reason, at: system.clock.now() })
 
   const search: Search = { ...options, unchecked: new Set(), partlyRead: new Set() }
@@ -236,6 +236,7 @@ type Selection = {
 async function selectEvents({ system, ref, options, search }: ForgetCall): Promise<Selection> {
   const { events: named, isWhole, reused } = await findNamed(system, await readPastedRef(system, ref, search), search)
   for (const event of named) for (const what of unreachableData(system, event)) search.unchecked.add(what)
+  reportUnreadLedgers(ref, search)
 
   const { causes, effects, shared } = await findRelated(system, named, search)
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
@@ -254,16 +255,12 @@ async function selectEvents({ system, ref, options, search }: ForgetCall): Promi
   return { events, notFound: named.filter((event) => !exists(event)), related, reused }
 }
 
-/**
- * Warns that a key or sequence number may select more events than were found. That holds for every large ledger, so it
- * is not in `unchecked`, which changes the exit code. An id is never reused, and `findGroup` reports its own limit.
- */
-function reuseWarnings({ ref, search }: ForgetCall): readonly string[] {
-  const unread = partlyReadText(search)
-  if (unread === undefined || 'id' in ref || isGroup(ref)) return []
-  return [
-    `If an earlier event had this key or sequence number, its error messages and its effects, such as timers, may keep their data. ${unread}`,
-  ]
+/** A key or sequence number may select more events than were found. An id is never reused, and `findGroup` reports its own limit. */
+function reportUnreadLedgers(ref: EventRef | GroupRef, search: Search): void {
+  if (!search.partlyRead?.size || 'id' in ref || isGroup(ref)) return
+  search.unchecked.add(
+    `error texts and effects, such as timers, of earlier events with this key or sequence number: not all of ${[...search.partlyRead].join(', ')} was searched. Add --scan`,
+  )
 }
 
 /** Whether a table or a DLQ has any trace of the event, if only that of an earlier `forget`. */
@@ -347,8 +344,7 @@ async function eraseFromTables(
   { erased, unerased }: Erasure,
 ): Promise<void> {
   const { undelivered = false, signal } = options
-  // An unknown retention does not make the erasure incomplete.
-  const retention = createRowRetention(system, new Set())
+  const retention = createRowRetention(system)
 
   await forEachConcurrently(events, CONCURRENCY, async (event) => {
     if (signal?.aborted) return
@@ -378,7 +374,11 @@ function storedLettersOf(system: CheckedSystem, { ledgerEntries }: FoundEvent): 
   return ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(system, entry))
 }
 
-async function listRemnants(call: ForgetCall, { notFound }: Selection, erasure: Erasure): Promise<readonly Remnant[]> {
+async function listRemnants(
+  call: ForgetCall,
+  { notFound, related }: Selection,
+  erasure: Erasure,
+): Promise<readonly Remnant[]> {
   const { system, options } = call
   const erased = erasedEvents(erasure)
   const checksEffects = options.related && shouldContinue(call, erasure)
@@ -387,6 +387,7 @@ async function listRemnants(call: ForgetCall, { notFound }: Selection, erasure: 
     ...[...erased, ...notFound].flatMap((event) => remnantsInTables(system, event)),
     ...erased.flatMap((event) => remnantsInRelay(system, event)),
     ...(checksEffects ? await remnantsInEffects(system, erased) : []),
+    ...(options.related === undefined ? remnantsInKeptEffects(system, related) : []),
     ...erasure.remnantsInSqs,
   ]
 }

@@ -12,7 +12,6 @@ import { indexedRows, readRow } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
 
 /*
  * Has `forget --related` missed an effect of the events that it erases? It finds effects through the ledger row of
@@ -138,9 +137,7 @@ function warningText(orphans: readonly string[]): string {
 /** Returns the shortest time for which one of the ledgers keeps a finished row, in milliseconds. */
 async function readShortestRetention(system: CheckedSystem): Promise<number> {
   const retentions = await Promise.all(
-    ledgers(system).map(({ client, tableName }) =>
-      ifAllowed(sampleRetention(client, tableName), 'its keep', new Set()),
-    ),
+    ledgers(system).map(({ client, tableName }) => sampleRetention(client, tableName)),
   )
   return Math.min(...retentions.map((retention) => retention ?? USUAL_KEEP_MS))
 }

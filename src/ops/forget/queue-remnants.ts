@@ -14,7 +14,6 @@ import {
   readQueueTimes,
 } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, selectsHandler } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
 import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { createBlockCheck } from './blocked.ts'
@@ -282,7 +281,7 @@ function findOwner({ deliveries }: Sending, clue: HandlerClue): ConsumerResource
 
 /** Returns the default retention of outbox rows, and the setting that each Region's sweeper has recorded. */
 async function readOutboxRetentions(system: CheckedSystem): Promise<readonly number[]> {
-  const beats = (await ifAllowed(readHeartbeats(system), 'heartbeats', new Set())) ?? []
+  const beats = await readHeartbeats(system)
   return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
 }
 

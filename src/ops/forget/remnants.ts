@@ -8,15 +8,17 @@ import { type FoundEvent, hasUnreadableBody } from '../find/find-event.ts'
 import { pluralize } from '../format.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isOpen } from './erase.ts'
+import type { NamedEvent } from './summarize-event.ts'
 
 /*
  * Where can an event's data remain after `forget`? Each such place is a remnant, which the report lists with advice.
  * This file finds those in the tables:
  *
- *   notErased          The call was aborted before it had erased the event.
- *   remnantsInTables   The outbox row was not found, or a handler started the event during the call.
- *   remnantsInRelay    The relay may have read a pending row before it was erased.
- *   remnantsInEffects  A follow-up event was written during the call, or is in another outbox.
+ *   notErased              The call was aborted before it had erased the event.
+ *   remnantsInTables       The outbox row was not found, or a handler started the event during the call.
+ *   remnantsInRelay        The relay may have read a pending row before it was erased.
+ *   remnantsInKeptEffects  The call has not said whether to erase the follow-up events.
+ *   remnantsInEffects      A follow-up event was written during the call, or is in another outbox.
  *
  * `queue-remnants.ts` finds those in the consumers' queues, and `erase-copies.ts` those in the DLQs.
  */
@@ -93,6 +95,19 @@ export function remnantsInRelay(
 
   const text = `the relay may have read it already. Then it is still sent and handled. Run \`forget\` again in ${pluralize(minutes, 'minute')}`
   return minutes > 0 ? [{ where: 'outbox', name: outboxTable, id, text }] : []
+}
+
+/** Returns one remnant for all follow-up events that keep their data, because the report already lists each of them. */
+export function remnantsInKeptEffects(
+  { outboxTable = '' }: CheckedSystem,
+  related: readonly (NamedEvent & { readonly relation: 'cause' | 'effect' })[],
+): readonly Remnant[] {
+  const effects = related.filter(({ relation }) => relation === 'effect')
+  if (effects.length === 0) return []
+
+  const flags = effects.some(({ undelivered }) => undelivered) ? '--related --undelivered' : '--related'
+  const text = `${pluralize(effects.length, 'follow-up event was', 'follow-up events were')} not erased. Add ${flags} to erase follow-up events too, or --no-related to leave them`
+  return [{ where: 'outbox', name: outboxTable, text }]
 }
 
 /**

@@ -4,6 +4,7 @@ import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
 import { checkBooleans } from '../check-booleans.ts'
+import { requireReads } from '../required-reads.ts'
 import { auditFields } from '../row-summary.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
@@ -131,7 +132,7 @@ async function pausesIn(system: CheckedSystem, ledger: LedgerTable): Promise<rea
 }
 
 function checkTarget(owner: string, system: OutboxSystem, { name }: ResumeOptions): CheckedSystem {
-  const checked = checkSystem(owner, system)
+  const checked = requireReads(checkSystem(owner, system))
   if (typeof name !== 'string' || !HANDLER_NAME_PATTERN.test(name.includes('/') ? name : `${name}/all`))
     throw invalidSetting('name', 'must be "consumer/handler", or "consumer" for all its handlers')
   if (ledgers(checked).length === 0)

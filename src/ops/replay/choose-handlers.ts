@@ -9,7 +9,6 @@ import {
 } from '../../ledger/format/state.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import type { NotSent } from './replay-summary.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './selection/read-handlers.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
@@ -17,13 +16,10 @@ import { type FollowUpState, followUpStateOf } from './warnings/follow-ups.ts'
 
 /** Which handlers a replay sends one event to, or why it skips the event. */
 export type HandlerChoice = {
-  /**
-   * The handlers that will receive the event, each with the state of its ledger row. The state is `unknown` if the
-   * ledger cannot be read.
-   */
+  /** The handlers that will receive the event, each with the state of its ledger row. */
   readonly subscribers: readonly {
     readonly name: string
-    readonly state: LedgerState | 'unknown'
+    readonly state: LedgerState
     readonly hasFinished?: boolean
     /** True if the event is unfinished, and does not need a redrive. */
     readonly isMissing?: boolean
@@ -63,20 +59,12 @@ export function chooseUndiscarded(
   system: CheckedSystem,
   { ledgerTable }: ConsumerResources,
   { handlers = [], withDiscarded }: ReplayOptions,
-  unchecked: SkippedChecks,
 ): ChooseHandlers {
   const ledger = ledgerNamed(system, ledgerTable)
   const names = [...new Set(handlers)]
-  // IAM roles created for older releases cannot read the ledger. They must still be able to replay, so if access is
-  // denied, the replay continues with this warning.
-  const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
-  let isDenied = false
 
   return async (row) => {
-    const rows = isDenied ? undefined : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
-    isDenied ||= rows === undefined
-    if (rows === undefined) return { subscribers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
-
+    const rows = await readHandlers(ledger, names, row)
     const discarded = withDiscarded ? [] : rows.filter(staysDiscarded)
     const subscribers = rows.filter((one) => !discarded.includes(one)).map(subscriberOf)
     return {

@@ -134,7 +134,7 @@ async function sendRow(pass: Pass, row: DeliveredRow, chosen: HandlerChoice['sub
   const { id, type } = identityOf(row)
   const running = chosen.filter(({ name }) => mayTake(pass, name, type))
   const mayHaveExpired = pass.mayHaveExpired(row.first)
-  const hasUnknownState = running.some(({ state }) => state === 'unknown' || (state === 'none' && mayHaveExpired))
+  const hasUnknownState = running.some(({ state }) => state === 'none' && mayHaveExpired)
   const delivery: Delivery = { row, chosen, running, mayHaveExpired, hasUnknownState }
   if (!hasUnknownState) pass.observer?.onChosen(running)
 

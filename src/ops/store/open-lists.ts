@@ -39,7 +39,14 @@ function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: SkippedChe
   const why = isDenied(error)
     ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
     : 'it has no index `open` yet. `doctor` says how to add it'
-  unchecked.add(`retries and stored dead letters in table ${ledger.tableName}: ${why}`)
+  unchecked.add(`${UNLISTED} ${ledger.tableName}: ${why}`)
+}
+
+const UNLISTED = 'retries and stored dead letters in table'
+
+/** Returns those skipped checks that are about a ledger's GSI. Such a ledger may have any number of dead letters. */
+export function unlistedLedgers(unchecked: Iterable<string> = []): readonly string[] {
+  return [...unchecked].filter((what) => what.startsWith(UNLISTED))
 }
 
 /**

@@ -12,6 +12,7 @@ import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { isFifo } from '../../base/queue-urls.ts'
 import type { OutboxSystem } from '../system.ts'
+import { ignoreUnlessRequired } from '../unchecked.ts'
 
 /** A queue and its dead-letter queue, both FIFO or both standard. */
 export type DeadLetterQueue = {
@@ -19,6 +20,12 @@ export type DeadLetterQueue = {
   readonly queueUrl: string
   readonly deadLetterQueueUrl: string
 }
+
+/** The commands with which operations read queues, each with its IAM action. */
+export const SQS_READ_ACTIONS = [
+  [GetQueueAttributesCommand, 'sqs:GetQueueAttributes'],
+  [ReceiveMessageCommand, 'sqs:ReceiveMessage'],
+] as const
 
 /** Visibility timeout for received DLQ messages. If this process crashes, they reappear after this time. */
 const HOLD_SECONDS = 120
@@ -120,7 +127,7 @@ export type QueueDepth = {
 }
 
 /**
- * Reads a queue's approximate message counts. It never throws, so that one missing or inaccessible queue does not hide
+ * Reads a queue's approximate message counts. It throws only a `DeniedRead`, so that one missing or inaccessible queue does not hide
  * the others.
  */
 export async function readQueueDepth(client: SQSClient, queueUrl: string): Promise<QueueDepth> {
@@ -136,6 +143,7 @@ export async function readDepthWithDelayed(client: SQSClient, queueUrl: string):
   try {
     return await requestDepth(client, queueUrl)
   } catch (error) {
+    ignoreUnlessRequired(error)
     return { queueUrl, visible: 0, inFlight: 0, delayed: 0, unread: errorName(error) }
   }
 }
@@ -183,7 +191,7 @@ export async function readQueueTimes(client: SQSClient, QueueUrl: string): Promi
     QueueUrl,
     AttributeNames: ['MessageRetentionPeriod', 'VisibilityTimeout'],
   })
-  const response = await client.send(command).catch(() => undefined)
+  const response = await client.send(command).catch(ignoreUnlessRequired)
 
   const { MessageRetentionPeriod, VisibilityTimeout = 0 } = response?.Attributes ?? {}
   if (MessageRetentionPeriod === undefined) return undefined

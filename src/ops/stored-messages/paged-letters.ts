@@ -4,7 +4,6 @@ import { cursorOf, isActive, isClaimed, isDone, stateOf } from '../../ledger/for
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { headwayOf } from '../planned-waits.ts'
-import { isDenied } from '../unchecked.ts'
 import type { DlqCopy } from './classify-copy.ts'
 import { readDeadLetter } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
@@ -87,16 +86,10 @@ export async function readCommittedPages(
   const stored = targets.filter(({ copy }) => copy === undefined)
   for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
     const letters = some.map(({ letter }) => letter)
-    const rows = letters[0] && (await readRows(letters[0].ledger, letters).catch(ignoreDenied))
+    const rows = letters[0] && (await readRows(letters[0].ledger, letters))
     for (const [n, target] of some.entries())
-      if (rows === undefined || cursorOf(rows[n]) !== undefined)
-        note(target, await readLedgerEntry(target.letter.ledger, target.letter))
+      if (cursorOf(rows?.[n]) !== undefined) note(target, await readLedgerEntry(target.letter.ledger, target.letter))
   }
 
   return ahead
-}
-
-/** Ignores a denied `BatchGetItem`, so that the caller can fall back to one `Query` per row. */
-function ignoreDenied(error: unknown): undefined {
-  if (!isDenied(error)) throw error
 }

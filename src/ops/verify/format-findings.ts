@@ -53,12 +53,14 @@ export function judgeFindings(result: Findings & WithWarnings): {
   readonly mood: 'good' | 'warning' | 'bad'
   readonly text: string
 } {
-  const { ok, unaccounted, waiting, unknown, warnings = [] } = result
+  const { ok, unaccounted, waiting, unknown, skipped, warnings = [] } = result
   if (unaccounted > 0) return { mood: 'bad', text: `${deliveriesText(unaccounted)} unaccounted` }
   if (countLookedUp(result) === 0)
     return { mood: 'warning', text: 'Nothing was looked up, so a loss cannot be ruled out' }
   if (warnings.length > 0) return { mood: 'warning', text: 'Some events need a closer look' }
   if (!ok) return { mood: 'warning', text: 'No loss was found, but not everything could be checked' }
+  if (Object.keys(skipped).length > 0)
+    return { mood: 'warning', text: 'No loss was found, but not every handler got its events' }
   if (waiting + unknown > 0) return { mood: 'good', text: 'No event is unaccounted, among those that were looked up' }
   return { mood: 'good', text: 'Every event is accounted for' }
 }

@@ -18,7 +18,6 @@ import { queueName } from '../store/sqs-queues.ts'
 import { createRedrive } from '../stored-messages/resolve-letters.ts'
 import { storedLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
 import { CONCURRENT_READS } from './look-up.ts'
@@ -135,7 +134,7 @@ export function createRepair(
     // report it again.
     if (event.group !== undefined && isFifo(recipient.queueUrl)) {
       const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
-      await ifAllowed(writeLossResolution(recipient.ledger, 'repaired', noted, act), '', new Set())
+      await writeLossResolution(recipient.ledger, 'repaired', noted, act)
     }
 
     return 'sent'

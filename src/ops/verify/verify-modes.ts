@@ -4,7 +4,7 @@ import type { HistoryEntry } from '../../table/history.ts'
 import { warnBeforeRepair } from '../pause/in-flight.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
 import { foreseeAttributeWarnings } from '../stored-messages/send-again.ts'
-import { ifAllowed, undefinedIfEmpty } from '../unchecked.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { acceptLoss } from './accept.ts'
@@ -22,7 +22,7 @@ import { repairTargetsOf } from './repair-targets.ts'
  * batches. A loss is *excused* if its event seems to be only waiting.
  *
  *   mode           does with each loss                     adds to the findings
- *   reportLosses   nothing                                 warnings about recent events
+ *   reportLosses   nothing                                 warnings about recent events, which clear `ok`
  *   planRepair     counts what a repair would do           `planned`, and warnings about the repair
  *   repairLosses   resends it, even if it is excused       the counts of the repair, and warnings
  *   acceptLosses   accepts it, unless it is excused        `noted`
@@ -48,7 +48,8 @@ export async function reportLosses(
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
 
   const findings = await findingsWithOrder(call, order)
-  return { ...findings, ...warningsField(recent?.warnings() ?? []) }
+  const suspectedPurges = recent?.warnings() ?? []
+  return { ...findings, ok: findings.ok && suspectedPurges.length === 0, ...warningsField(suspectedPurges) }
 }
 
 export async function planRepair(
@@ -132,15 +133,15 @@ function attributeWarningsOf(check: VerifyContext, loss: Loss): readonly string[
   return entries.flatMap((entry) => foreseeAttributeWarnings(entry))
 }
 
-/** Warns of each queue that the repair's messages would crowd. A queue that IAM denies access to is left out. */
+/** Warns of each queue that the repair's messages would crowd. */
 async function warnOfCrowdedQueues(
   { system }: VerifyContext,
   messageCounts: ReadonlyMap<Recipient, number>,
 ): Promise<readonly string[]> {
   const warnings = await Promise.all(
     Array.from(messageCounts, async ([{ name, queueUrl }, messages]) => {
-      const depth = await ifAllowed(readQueueDepth(system.sqs, queueUrl), '', new Set())
-      return depth && warnBeforeRepair(name, depth, messages)
+      const depth = await readQueueDepth(system.sqs, queueUrl)
+      return warnBeforeRepair(name, depth, messages)
     }),
   )
   return warnings.flatMap((warning) => warning ?? [])

@@ -4,6 +4,7 @@ import { checkOptions, checkRange, invalidSetting } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { requireReads } from '../required-reads.ts'
 import { auditFields } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
@@ -103,8 +104,9 @@ export async function verifyAndTell(
   given: VerifyOptions,
   onListed?: VerifyCall['onListed'],
 ): Promise<VerifyResult> {
-  const system = checkSystem('verify', outbox)
+  const checked = checkSystem('verify', outbox)
   const options = checkOptions('verify', given, OPTIONS)
+  const system = (options.repair ?? options.accept) === undefined ? checked : requireReads(checked)
   checkVerify(system, options)
 
   const pass = beginPass(system.clock.now())

@@ -2,6 +2,7 @@ import { valuesOf } from '../one-or-many.ts'
 import { type Selection, selectsRowsOnly } from '../selection.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
+import { ignoreUnlessRequired } from '../unchecked.ts'
 import { consumersNamed } from './consumer-of.ts'
 import { handlersOf } from './handler-names.ts'
 import { readDeployedConsumers } from './wiring.ts'
@@ -17,7 +18,7 @@ export async function noteSkippedConsumers(
 ): Promise<void> {
   if (!selectsRowsOnly(select)) return
 
-  const { consumers = [] } = (await readDeployedConsumers(system, new Set()).catch(() => undefined)) ?? {}
+  const { consumers = [] } = (await readDeployedConsumers(system, new Set()).catch(ignoreUnlessRequired)) ?? {}
   for (const name of valuesOf(select.handler)) {
     const named = consumersNamed(consumers, name)
     if (named.length === 0 && !system.consumers.some((one) => one.name === name)) continue

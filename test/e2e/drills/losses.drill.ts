@@ -54,7 +54,7 @@ it('a plain `verify` notices a purge that nobody knows of, and the commands that
   expect((await drill.type('verify')).words).not.toContain('may be lost')
   drill.queue.purge()
 
-  const first = await drill.type('verify')
+  const first = await drill.type('verify', 1)
   expect(first.words).toMatch(
     /^Nothing was looked up.* ! shop has not finished 6 recent events, but its queue has 0 messages/,
   )

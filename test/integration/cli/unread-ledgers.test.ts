@@ -209,8 +209,8 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     }
   }
 
-  const WARNING = /! If an earlier event had this key or sequence number, .* timers, .* Add --scan/g
-  const warningsIn = ({ said }: { said: string }) => said.split('If an earlier event had this key').length - 1
+  const WARNING = /Not checked: error texts and effects, such as timers, of earlier events .* Add --scan/
+  const warningsIn = ({ said }: { said: string }) => said.split('of earlier events with this key').length - 1
 
   describe.each([
     ['key', undefined],
@@ -223,13 +223,13 @@ describe('on day 9, when the outbox row of an event has expired', () => {
       return { ...shop, second, line: `forget shop ${name} --related --undelivered` }
     }
 
-    it('names --scan for a large ledger, exits with 0, and erases the timer with that flag', async () => {
+    it('names --scan for a large ledger, exits with 1, and erases the timer with that flag', async () => {
       const { type, line, hasSecret } = await reuse(true)
       for (const flags of ['', ' --json', ' --yes', ' --yes --json']) {
         const ran = await type(line + flags)
-        expect(ran, flags).toMatchObject({ code: EXIT.ok, said: expect.stringMatching(WARNING) })
-        expect(warningsIn(ran)).toBe(1)
-        if (flags.includes('--json')) expect(JSON.parse(ran.out)).not.toHaveProperty('unchecked')
+        expect([ran.code, warningsIn(ran)], flags).toEqual([flags.includes('--yes') ? EXIT.incomplete : EXIT.ok, 1])
+        if (flags.includes('--json')) expect(JSON.parse(ran.out).unchecked).toEqual([expect.stringContaining('--scan')])
+        else expect(ran.said).toMatch(WARNING)
       }
       expect(await hasSecret()).toBe(true)
 
@@ -258,7 +258,7 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     const small = engine.tableName('small')
     await engine.client.send(new CreateTableCommand(createTableInput(small, LEDGER_TABLE)))
     const { said } = await type(`forget shop order/17 --ledger-table ${small}`)
-    expect(said).toContain(`Not all of ${ledger.tableName} was searched.`)
+    expect(said).toContain(`not all of ${ledger.tableName} was searched.`)
   })
 
   it('`forget --scan` names the permission if IAM denies the scan, but not after Ctrl-C', async () => {
@@ -269,7 +269,7 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     intercept((command) => command instanceof ScanCommand && command.input.TableName === ledger.tableName && onScan())
 
     const denied = await type('forget shop order/17 --scan')
-    expect(denied).toMatchObject({ code: EXIT.ok, said: expect.stringContaining('dynamodb:Scan') })
+    expect(denied).toMatchObject({ code: EXIT.refused, said: expect.stringContaining('dynamodb:Scan') })
     expect(denied.said).not.toContain('Add --scan')
 
     onScan = () => {
@@ -280,12 +280,12 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     expect(stopped).toMatchObject({ code: EXIT.interrupted, said: expect.not.stringContaining('dynamodb:Scan') })
   })
 
-  it("the library's `forget` needs `scanLedgers` for the timer, as its reference says", async () => {
+  it("the library's `forget` needs `scanLedgers` for the timer, and says so", async () => {
     const { system, order, hasSecret } = await openShop({ isLarge: true })
     await order('harmless')
     const erase = (scanLedgers: boolean) =>
       forget(system, { source: 'shop', key: 'order/17' }, { by: 'ann', related: true, undelivered: true, scanLedgers })
-    expect([(await erase(false)).unchecked, await hasSecret()]).toEqual([undefined, true])
+    expect([(await erase(false)).unchecked, await hasSecret()]).toEqual([[expect.stringContaining('--scan')], true])
     expect([(await erase(true)).unchecked, await hasSecret()]).toEqual([undefined, false])
   })
 

@@ -63,11 +63,11 @@ describe.each([
   })
 })
 
-it('`discard` keeps the row for 7 days, and says so, if it may not read the retention', async () => {
+it('`discard` refuses if it may not read the retention', async () => {
   const shop = await withDeadRow()
   shop.operator.always(asks('Query', HEARTBEAT_PK), refused('AccessDeniedException'))
-  expect(await discardAll(shop.system)).toMatchObject({ done: 1, unchecked: [expect.stringContaining('keepRelayed')] })
-  expect(await daysLeft(shop.direct)).toBe(7)
+  await expect(discardAll(shop.system)).rejects.toThrow('Missing permission: dynamodb:Query')
+  expect(await discardAll(shop.direct)).toMatchObject({ done: 1 })
 })
 
 it.each([

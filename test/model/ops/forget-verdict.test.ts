@@ -137,9 +137,9 @@ describe('if a discarded event from 15 places earlier blocks the group, a second
     await expectVerdict(shop, ['c.fifo'])
   })
 
-  it('names the queue if it may not read that event', async () => {
+  it('stops if it may not read that event', async () => {
     const shop = await forgetFarBehind()
     shop.operator.always(asks('BatchGetItem', shop.id(1)), refused('AccessDeniedException'))
-    await expectVerdict(shop, ['c.fifo'])
+    await expect(expectVerdict(shop, ['c.fifo'])).rejects.toThrow('Missing permission: dynamodb:BatchGetItem')
   })
 })

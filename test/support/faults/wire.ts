@@ -15,6 +15,12 @@ export const asks =
   (request) =>
     request.action.startsWith(action) && texts.every((text) => request.text.includes(text))
 
+/** The `n`th of the requests that match, counted from 1. */
+export function nth(n: number, match: Match): Match {
+  let seen = 0
+  return (request) => match(request) && ++seen === n
+}
+
 export const refused =
   (name = 'InternalServerError'): WireFault =>
   () =>

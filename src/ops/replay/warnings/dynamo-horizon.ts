@@ -2,7 +2,6 @@ import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { KEEP_RELAYED_SECONDS } from '../../../table/row.ts'
 import { formatDuration, formatTime } from '../../format.ts'
 import type { CheckedSystem } from '../../system.ts'
-import { ifAllowed } from '../../unchecked.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'
 import { knownSince } from '../selection/ledger-retention.ts'
 import type { ReplayOptions } from '../selection/replay-options.ts'
@@ -33,19 +32,35 @@ export async function readHorizonText(system: CheckedSystem): Promise<string | u
  */
 export async function readHorizon(
   system: CheckedSystem,
-  consumer: WiredConsumer,
+  consumer: WiredConsumer | undefined,
   { from = 0 }: Pick<ReplayOptions, 'from'>,
 ): Promise<TtlHorizon> {
   const { dynamo, outboxTable: TableName, clock } = system
-  const keepSeconds = (await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS
+  const keepSeconds = (await readKeepSeconds(system)) ?? KEEP_RELAYED_SECONDS
   const keepMs = keepSeconds * 1000
   const at = clock.now() - keepMs
 
   if (from >= at) return { at, keepMs, hidesEvents: false }
-  if (knownSince(consumer) < at) return { at, keepMs, hidesEvents: true }
+  if (consumer !== undefined && knownSince(consumer) < at) return { at, keepMs, hidesEvents: true }
 
   // The consumer's first recorded run is recent, which suggests that there are no expired events for it. But it may
   // have been deployed earlier and failed to start. So also check when the outbox table was created.
-  const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
-  return { at, keepMs, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
+  const described = await dynamo.send(new DescribeTableCommand({ TableName }))
+  return { at, keepMs, hidesEvents: Number(described.Table?.CreationDateTime) < at }
+}
+
+/**
+ * Returns the horizon if the caller has asked for a period that begins before it. A replay without `from` and `to` asks
+ * only for what the outbox table has.
+ */
+export async function readPassedHorizon(
+  system: CheckedSystem,
+  consumer: WiredConsumer | undefined,
+  { from, to }: Pick<ReplayOptions, 'from' | 'to'>,
+): Promise<TtlHorizon | undefined> {
+  const earliest = from ?? to
+  if (earliest === undefined) return undefined
+
+  const horizon = await readHorizon(system, consumer, { from: earliest + HORIZON_SLACK_MS })
+  return horizon.hidesEvents ? horizon : undefined
 }

@@ -3,6 +3,7 @@ import type { RouteOutline } from '../../../table/stored-routes.ts'
 import { readHeartbeats } from '../../store/dynamo-outbox-rows.ts'
 import { readStoredRoutes } from '../../store/dynamo-routes.ts'
 import type { CheckedSystem } from '../../system.ts'
+import { ignoreUnlessRequired } from '../../unchecked.ts'
 
 /** The settings of one Region's relay, as its sweeper last stored them. */
 type RelaySettings = {
@@ -14,7 +15,7 @@ type RelaySettings = {
 /** The relays of all Regions, and the Region in which the replay runs. */
 export type Relays = { readonly region: string | undefined; readonly all: readonly RelaySettings[] }
 
-/** Reads the relays' settings. A replay needs them only for warnings, so what cannot be read is left out. */
+/** Reads the relays' settings. A replay needs them only for warnings, so a passing fault does not stop it. */
 export async function readRelays(system: CheckedSystem): Promise<Relays> {
   const beats = (await ifReadable(() => readHeartbeats(system))) ?? []
   const all = beats.map(async ({ region, keepSeconds, routesHash }): Promise<RelaySettings> => {
@@ -27,7 +28,7 @@ export async function readRelays(system: CheckedSystem): Promise<Relays> {
 async function ifReadable<Value>(read: () => Promise<Value>): Promise<Value | undefined> {
   try {
     return await read()
-  } catch {
-    return undefined
+  } catch (error) {
+    return ignoreUnlessRequired(error)
   }
 }

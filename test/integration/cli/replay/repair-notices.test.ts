@@ -300,10 +300,15 @@ describe('events that have expired', () => {
   it('are mentioned once by a replay that begins before them', async () => {
     const { type } = await openOldShop()
 
-    for (const flags of ['--from 28d', '--from 28d --scan', '--scan', '--group ann', '--missing'])
+    for (const flags of ['--from 28d', '--scan', '--group ann', '--missing'])
       expect(await type(`${REPLAY} ${flags}`)).toMatchObject({ code: EXIT.ok, said: expect.stringMatching(GONE) })
 
+    const counted = await type(`${REPLAY} --from 28d --scan`)
+    expect(counted.said).toContain('Not checked: events that were sent before')
+    expect(counted.said).not.toMatch(GONE)
+
     const sent = await type(`${REPLAY} --from 28d --yes`)
+    expect([counted.code, sent.code]).toEqual([EXIT.incomplete, EXIT.incomplete])
     expect(sent.out).toMatch(/^1 event replayed/)
     expect(sent.err).toMatch(GONE)
 
@@ -321,7 +326,7 @@ describe('events that have expired', () => {
     expect((await shop.type(`${REPLAY} --from 28d --scan`)).said).not.toMatch(GONE)
   })
 
-  it('stay out of the result, so that a program which stops at any doubt can rebuild', async () => {
+  it('stay out of the result of a replay without a period, so that a program which stops at any doubt can rebuild', async () => {
     const shop = await openOldShop()
     const onWarning = vi.fn()
 

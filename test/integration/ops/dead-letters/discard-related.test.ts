@@ -319,7 +319,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(result).toMatchObject({ stopped: false, rows: 0 })
   })
 
-  it("returns `stopped: false` if IAM denies reading a consumer's handler list", async () => {
+  it("refuses if IAM denies reading a consumer's handler list", async () => {
     const shop = openWiredShop({
       consumers: ['c', 'other'],
       each: { other: { ignore: ['order.placed'], handlers: [on('user.added', 'greet', () => {})] } },
@@ -328,8 +328,9 @@ describe('stopping a fan-out with `discardRelated`', () => {
     await shop.write({ key: 'a' })
     const { consumers } = declared(shop.system, [{ name: 'other', handlers: [on('user.added', 'greet', () => {})] }])
     shop.operator.always(asks('Query', 'ledger-other', manifestKey('').pk), refused('AccessDeniedException'))
-    const result = await discardRelated({ ...shop.system, consumers }, { source: 'shop', key: 'a' }, WHY)
-    expect(result).toMatchObject({ stopped: false, rows: 1 })
+    await expect(discardRelated({ ...shop.system, consumers }, { source: 'shop', key: 'a' }, WHY)).rejects.toThrow(
+      'Missing permission: dynamodb:Query',
+    )
   })
 
   it("keeps a newly deployed handler from running the fan-out's redelivered events", async () => {

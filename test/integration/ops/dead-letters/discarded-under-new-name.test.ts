@@ -193,12 +193,11 @@ it('`redrive --as` does not lose the dead letter if one of its queries fails', a
 const readsEvent = (shop: WiredShop): Match =>
   asks('Query', shop.rows.items().find(({ sk }) => sk?.S === 'c/pay')?.['pk']?.S ?? '')
 
-it('the dry run of `redrive --as` says if it may not read the new name', async () => {
+it('the dry run of `redrive --as` refuses if it may not read the new name', async () => {
   const shop = await openDiscarded()
   shop.operator.always(readsEvent(shop), refused('AccessDeniedException'))
 
-  const { unchecked } = await redrive(shop.system, { ...BACK, dryRun: true })
-  expect(unchecked).toContainEqual(expect.stringContaining('whether the new name has discarded an event'))
+  await expect(redrive(shop.system, { ...BACK, dryRun: true })).rejects.toThrow('Missing permission: dynamodb:Query')
 })
 
 it('`redrive --as` does not warn of a dead letter that is discarded meanwhile', async () => {

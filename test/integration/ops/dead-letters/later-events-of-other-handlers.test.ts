@@ -373,14 +373,14 @@ describe('the warning of another handler', () => {
     expect(hotel.done).toEqual(['charge 1', 'refund 2', 'refund 4', 'charge 3'])
   })
 
-  it('does not stop a redrive whose role cannot read the group', async () => {
+  it('stops a redrive whose role cannot read the group', async () => {
     const hotel = openHotel()
     await hotel.play('booked', 'cancelled')
     hotel.operator.always(
       asks('Query', hotel.system.outboxTable, '"ScanIndexForward":false'),
       refused('AccessDeniedException'),
     )
-    expect(await hotel.plan()).toEqual({ warnings: [], overtaken: ['unknown'] })
+    await expect(hotel.plan()).rejects.toThrow('Missing permission: dynamodb:Query')
   })
 })
 

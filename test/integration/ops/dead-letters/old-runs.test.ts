@@ -6,7 +6,7 @@ import { findOldRuns } from '../../../../src/ops/dead-letters/old-runs.ts'
 import { discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import type { DeadItem } from '../../../../src/ops/stored-messages/dead-item.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
-import { asks, refused } from '../../../support/faults/wire.ts'
+import { asks, nth, refused } from '../../../support/faults/wire.ts'
 import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
@@ -102,9 +102,9 @@ it('finds no old run in a row that has finished meanwhile, or in a reason that n
   expect(findOldRuns({ ...item, reason: `${MALFORMED}no body` }, [], 26 * HOUR)).toEqual([])
 })
 
-it('finds a recent server error in the reason if it may not read the ledger rows', async () => {
+it('finds a recent server error in the reason if it cannot read the ledger rows', async () => {
   const shop = await openFailed(() => Promise.reject(new Error('answered 502')))
-  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  shop.operator.once(nth(2, asks('BatchGetItem')), refused())
   expect(await warningsOf(shop.system)).toEqual([expect.stringContaining('got HTTP 500 or 502')])
 })
 
@@ -180,12 +180,13 @@ it('does not warn of an event without a handler, even after a failed redrive', a
   expect(String(await warningsOf(shop.direct))).not.toContain('may have succeeded')
 })
 
-it("goes by the dead letter's age if it may not read the ledger rows", async () => {
+it("goes by the dead letter's age if it cannot read the ledger rows", async () => {
   const shop = await openFailed(bug, { handler: { maxAttempts: 1, onDeadLetter: 'hold' } })
   await shop.order(['parked'], 'g')
-  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  shop.operator.once(nth(2, asks('BatchGetItem')), refused())
   expect(await warningsOf(shop.system)).toBeUndefined()
   shop.skip(26 * HOUR)
+  shop.operator.once(nth(2, asks('BatchGetItem')), refused())
   expect(await warningsOf(shop.system)).toEqual([expect.stringContaining('1 event is at least 5 hours old')])
 })
 

@@ -273,10 +273,10 @@ describe('a redrive', () => {
       (request) => !asks('TransactWriteItems')(request),
     ))
 
-  it('reports that it may have missed DLQ messages when GetQueueAttributes is denied', async () => {
+  it('reports that it may have missed DLQ messages when GetQueueAttributes fails', async () => {
     const shop = openWiredShop({ withoutLetters: true })
     await shop.order([...Array(11).keys()], 'g')
-    shop.operator.always(asks('GetQueueAttributes'), refused('AccessDenied'))
+    shop.operator.always(asks('GetQueueAttributes'), refused())
     expect((await redrive(shop.system, { ...ALL, dryRun: true })).hidden).toBeGreaterThan(0)
   })
 

@@ -309,31 +309,35 @@ it('paging through listDeadLetters returns each dead letter once, wherever it is
 it.each([
   ['lacks its GSI', 'ValidationException'],
   ['is limited by IAM to Query, UpdateItem and transactions', 'AccessDeniedException'],
-])('the dead-letter commands still work if the ledger table %s', async (_, refusal) => {
-  const shop = openWiredShop()
-  const [first, second, third] = await shop.order([1, 2, 3, 4])
-  const isDenied = ({ action, text }: Request) =>
-    refusal.includes('Denied') && text.includes(shop.ledgerTable) && !/Query|UpdateItem|TransactWrite/.test(action)
-  const allow = shop.operator.always(
-    (request) => request.text.includes('"IndexName":"open"') || isDenied(request),
-    () => Promise.reject(awsError(refusal, { message: 'The table does not have the specified index' })),
-  )
-  const unchecked = [expect.stringContaining('index `open`')]
-  expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 4 }, unchecked })
-  expect(await readStatus(shop.system)).toMatchObject({ unchecked })
-  expect(await listRetries(shop.system)).toEqual({ items: [], unchecked })
-  expect(await showEvent(shop.system, { id: third })).toMatchObject({ row: { key: '3' }, deadLetters: [{}] })
-  expect(await discard(shop.system, only(first))).toMatchObject({ done: 1 })
-  expect(await forget(shop.system, { id: second }, { by: 'ann' })).toEqual({
-    row: 'forgotten',
-    entries: 1,
-    messages: 1,
-  })
-  const calls = refusal.includes('Denied') ? [expect.stringContaining('whether earlier attempts timed out')] : []
-  expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked: [...unchecked, ...calls] })
-  allow()
-  shop.fix()
-  await shop.run()
-  expect(shop.done.sort()).toEqual(paid([3, 4]))
-  expect(await listDeadLetters(shop.system)).toEqual(NONE)
-})
+])(
+  'the commands find dead letters, and change them unless a read is denied, if the ledger table %s',
+  async (_, refusal) => {
+    const shop = openWiredShop()
+    const [first, second, third] = await shop.order([1, 2, 3, 4])
+    const isDenied = ({ action, text }: Request) =>
+      refusal.includes('Denied') && text.includes(shop.ledgerTable) && !/Query|UpdateItem|TransactWrite/.test(action)
+    const allow = shop.operator.always(
+      (request) => request.text.includes('"IndexName":"open"') || isDenied(request),
+      () => Promise.reject(awsError(refusal, { message: 'The table does not have the specified index' })),
+    )
+    const unchecked = [expect.stringContaining('index `open`')]
+    expect(await listDeadLetters(shop.system)).toMatchObject({ items: { length: 4 }, unchecked })
+    expect(await readStatus(shop.system)).toMatchObject({ unchecked })
+    expect(await listRetries(shop.system)).toEqual({ items: [], unchecked })
+    expect(await showEvent(shop.system, { id: third })).toMatchObject({ row: { key: '3' }, deadLetters: [{}] })
+    if (refusal.includes('Denied')) return expect(redrive(shop.system, ALL)).rejects.toThrow('Missing permission')
+
+    expect(await discard(shop.system, only(first))).toMatchObject({ done: 1 })
+    expect(await forget(shop.system, { id: second }, { by: 'ann' })).toEqual({
+      row: 'forgotten',
+      entries: 1,
+      messages: 1,
+    })
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked })
+    allow()
+    shop.fix()
+    await shop.run()
+    expect(shop.done.sort()).toEqual(paid([3, 4]))
+    expect(await listDeadLetters(shop.system)).toEqual(NONE)
+  },
+)

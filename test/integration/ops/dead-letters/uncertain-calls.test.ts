@@ -3,7 +3,7 @@ import { retryLater } from '../../../../src/consumer/index.ts'
 import { actOnSelection } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
 import { MINUTE } from '../../../support/durations.ts'
-import { asks, refused } from '../../../support/faults/wire.ts'
+import { asks, nth, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
@@ -139,7 +139,7 @@ it('a redrive names such an event before it sends it, even if it cannot read the
   const shop = openWiredShop()
   shop.handle = () => Promise.reject(named('TimeoutError'))
   await shop.order(['a'])
-  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  shop.operator.once(nth(2, asks('BatchGetItem')), refused())
   const story: unknown[] = []
   shop.operator.always(asks('SendMessageBatch'), (send) => {
     story.push('sent')
@@ -155,11 +155,11 @@ it('a redrive names such an event before it sends it, even if it cannot read the
   expect(story).toEqual(['a', 'sent'])
 })
 
-it('the dry run judges by the last failure if it may not read the ledger rows', async () => {
+it('the dry run judges by the last failure if it cannot read the ledger rows', async () => {
   const shop = openWiredShop()
   shop.handle = () => Promise.reject(named('TimeoutError'))
   await shop.order(['a'])
-  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  shop.operator.once(nth(2, asks('BatchGetItem')), refused())
   const { planned, warnings, unchecked } = await dryRun({ ...shop, direct: shop.system })
   expect(planned).toEqual(1)
   expect(warnings?.length).toEqual(1)

@@ -36,7 +36,7 @@ describe('`forget` warns that its search was incomplete', () => {
   it("if IAM denies the ledger scan that finds a group's older events", async () => {
     const shop = await withLetter({ consumers: ['c', 'd'] })
     shop.operator.always(asks('Scan', 'ledger-c'), refused('AccessDeniedException'))
-    expect((await forget(shop.system, G, ANN)).unchecked).toEqual([expect.stringContaining('--scan')])
+    await expect(forget(shop.system, G, ANN)).rejects.toThrow('Missing permission: dynamodb:Scan')
   })
 
   it('if a full ledger scan is needed but `scanLedgers` is not set', async () => {
@@ -171,11 +171,11 @@ describe('`forget` reports data remaining in the queue', () => {
     await isDropped(shop, MINUTE)
   })
 
-  it('for up to 14 days if GetQueueAttributes is denied', async () => {
+  it('for up to 14 days if GetQueueAttributes fails', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
     await shop.relayPending()
-    shop.operator.always(asks('GetQueueAttributes', '/c.fifo'), refused('AccessDenied'))
+    shop.operator.always(asks('GetQueueAttributes', '/c.fifo'), refused())
     const { remains = [] } = await forget(shop.system, K, ANN)
     expect(remains).toMatchObject([{ where: 'queue' }])
     expect(daysUntil(shop, remains[0]?.until)).toEqual(14)

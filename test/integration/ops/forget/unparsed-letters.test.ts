@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/durations.ts'
+import { awsError } from '../../../support/faults/faults.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
@@ -94,9 +95,11 @@ describe('`forget` of an event whose message could not be parsed', () => {
     expect(remains).toMatchObject([{ id: (await unparsedIds(shop))[0] }])
   })
 
-  it('finds the dead letter by its copy if the GSI of the ledger is denied', async () => {
+  it('finds the dead letter by its copy if the ledger lacks its GSI', async () => {
     const { shop, newId } = await openBrokenShop('csv/1')
-    shop.operator.always(asks('Query', '"IndexName":"open"'), refused('AccessDeniedException'))
+    shop.operator.always(asks('Query', '"IndexName":"open"'), () =>
+      Promise.reject(awsError('ValidationException', { message: 'The table does not have the specified index' })),
+    )
 
     expect((await forget(shop.system, ERASED, UNDELIVERED)).remains).toContainEqual(
       expect.objectContaining({ id: newId }),

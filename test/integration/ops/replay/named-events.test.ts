@@ -531,9 +531,10 @@ describe('a named replay warns', () => {
     )
   })
 
-  it('that `withEvents` may repeat follow-ups, also for a source whose ledger rows cannot be read', async () => {
+  it('that `withEvents` may repeat follow-ups, also for a source whose ledger rows may have expired', async () => {
     const shop = await openHandled([1])
-    shop.operator.always(asks('BatchGetItem', shop.ledgerTable), refused('AccessDeniedException'))
+    shop.operator.always(asks('BatchGetItem', shop.ledgerTable), async () => ({ Responses: {} }))
+    shop.skip(31 * DAY)
     const { warnings } = await sendAll(shop, { dryRun: true, withEvents: true })
     expect(warnings).toEqual([expect.stringMatching(/^1 event may have follow-up events already/)])
   })

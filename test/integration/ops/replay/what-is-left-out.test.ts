@@ -104,12 +104,11 @@ async function withDiscardedSecond() {
   return shop
 }
 
-it('a `replay` dry run counts an event as already handled if its ledger rows are unreadable or may have expired', async () => {
-  const { start, relayPending, queue, refusing, skip } = await openShop('1')
+it('a `replay` dry run counts an event as already handled if its ledger rows may have expired', async () => {
+  const { start, relayPending, queue, skip } = await openShop('1')
   await relayPending()
   queue.purge()
   expect(await start({ dryRun: true })).not.toHaveProperty('repeated')
-  expect(await start({ dryRun: true }, refusing('AccessDeniedException'))).toMatchObject({ repeated: 1 })
   skip(2 * DAY)
   expect(await start({ dryRun: true })).toMatchObject({ repeated: 1 })
 })
@@ -200,10 +199,12 @@ describe('replaying a discarded event', () => {
     expect((await run()).view).toEqual(['1', '3'])
   })
 
-  it('sends the event with a warning if IAM denies the ledger lookup for discarded events', async () => {
-    const { start, refusing } = await withDiscardedSecond()
-    const summary = await start({}, refusing('AccessDeniedException'))
-    expect(summary).toMatchObject({ replayed: 3, unchecked: [expect.stringMatching(/discarded.*BatchGetItem/)] })
+  it('refuses if IAM denies the ledger lookup for discarded events', async () => {
+    const { start, run, refusing } = await withDiscardedSecond()
+    await expect(start({}, refusing('AccessDeniedException'))).rejects.toThrow(
+      'Missing permission: dynamodb:BatchGetItem',
+    )
+    expect((await run()).view).toEqual([])
   })
 
   it('reports the skipped event in the CLI output, with counts for each handler', async () => {

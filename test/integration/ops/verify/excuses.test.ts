@@ -286,15 +286,19 @@ describe('`verify --repair` for a paused handler', () => {
     },
   )
 
-  it('works without permission to read queue attributes or update the ledger', async () => {
+  it('stops without permission to read queue attributes or update the ledger', async () => {
     const world = await startSystemWithVerifier()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({ group: 'g' })
     const repair = { afterSeconds: 0, repair: ANN }
     const sqs = { send: () => Promise.reject(awsError('AccessDenied')) } as unknown as SQSClient
-    expect((await world.check({ ...repair, dryRun: true }, { ...world.system, sqs })).planned?.resent).toBe(1)
+    await expect(world.check({ ...repair, dryRun: true }, { ...world.system, sqs })).rejects.toThrow(
+      'Missing permission: sqs:GetQueueAttributes',
+    )
     const dynamo = deny(world.system.dynamo, (input) => input.includes('UpdateExpression'))
-    expect(await world.check(repair, { ...world.system, dynamo })).toMatchObject({ resent: 1 })
+    await expect(world.check(repair, { ...world.system, dynamo })).rejects.toMatchObject({
+      name: 'AccessDeniedException',
+    })
   })
 
   it('warns in a dry run if resending would grow the queue to 60,000 messages', async () => {

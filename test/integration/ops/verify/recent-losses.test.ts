@@ -39,11 +39,12 @@ async function open(options: Parameters<typeof openWiredShop>[0] = {}) {
 }
 
 describe('after a purge of recent events', () => {
-  it.for([true, false])('`verify` warns, and keeps its counts and `ok` (FIFO: %s)', async (fifo) => {
+  it.for([true, false])('`verify` warns and is not ok, but keeps its counts (FIFO: %s)', async (fifo) => {
     const { shop, check } = await open({ fifo, consumers: ['c', 'busy'], names: ['pay', 'mail'] })
+    expect((await check()).ok).toBe(true)
     shop.queue.purge()
     const result = await check()
-    expect(result).toEqual({ ...(await check({ afterSeconds: 21_600 })), ok: true, warnings: [WARNING] })
+    expect(result).toEqual({ ...(await check({ afterSeconds: 21_600 })), ok: false, warnings: [WARNING] })
     expect(judgeFindings(result)).toEqual({ mood: 'warning', text: expect.stringMatching(/^Nothing was looked up/) })
     expect(judgeFindings({ ...result, young: 6 }).mood).toBe('warning')
   })
@@ -54,7 +55,7 @@ describe('after a purge of recent events', () => {
     const runs = createVerifyRuns(checkSystem('test', shop.direct), String)
     runs.start({ afterSeconds: 21_600 })
     await waitFor(() => runs.latest()?.ended !== undefined)
-    expect(runs.latest()?.result?.warnings).toEqual([WARNING])
+    expect(runs.latest()?.result).toMatchObject({ ok: false, warnings: [WARNING] })
   })
 
   it('only the default check warns, until the loss is accepted', async () => {

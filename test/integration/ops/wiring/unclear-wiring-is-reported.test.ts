@@ -55,20 +55,20 @@ const queries = (pk: string) => (request: Request) =>
 const isManifest = (pk: string): boolean => pk === 'manifests'
 
 describe('when IAM denies a read,', () => {
-  it("`replay` continues with a warning if it cannot read the consumer's handler list", async () => {
+  it("`replay` refuses if it cannot read the consumer's handler list", async () => {
     const { order, denying } = await open()
     await order('1')
-    expect(await replay(denying(queries('manifests')), { ...MISSING, missing: false })).toMatchObject({
-      replayed: 1,
-      unchecked: expect.arrayContaining([expect.stringContaining('needs dynamodb:Query')]),
-    })
+    await expect(replay(denying(queries('manifests')), { ...MISSING, missing: false })).rejects.toThrow(
+      'Missing permission: dynamodb:Query',
+    )
   })
 
-  it("`forget` still works if it cannot read the sweeper's heartbeat items", async () => {
+  it("`forget` refuses if it cannot read the sweeper's heartbeat items", async () => {
     const { order, denying } = await open()
     await order('1')
-    const report = await forget(denying(queries('H#sweeper')), { source: 'shop', key: '1' }, ANN)
-    expect(report).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+    await expect(forget(denying(queries('H#sweeper')), { source: 'shop', key: '1' }, ANN)).rejects.toThrow(
+      'Missing permission: dynamodb:Query',
+    )
   })
 
   it('`status` lists the checks that it had to skip', async () => {
@@ -78,13 +78,13 @@ describe('when IAM denies a read,', () => {
       expect(unchecked).toContainEqual(expect.stringContaining(what))
   })
 
-  it('`replay --missing` warns that older events may have expired if it cannot call DescribeTable', async () => {
+  it('`replay --missing` refuses if it cannot call DescribeTable', async () => {
     const { order, denying, system } = await open()
     await order('1')
     const options = { ...MISSING, group: 'any' }
     expect(await replay(system, options)).not.toHaveProperty('unchecked')
     const blind = denying(({ name }) => name === 'DescribeTable')
-    expect((await replay(blind, options)).unchecked).toEqual([expect.stringContaining('their rows have expired')])
+    await expect(replay(blind, options)).rejects.toThrow('Missing permission: dynamodb:DescribeTable')
   })
 })
 
@@ -249,9 +249,11 @@ describe('`forget` warns that data may remain in a non-empty queue', () => {
     expect(await queuesOf(system)).toEqual(['shop.fifo'])
   })
 
-  it("if IAM denies the query for retries in the event's group", async () => {
+  it("and stops if IAM denies the query for retries in the event's group", async () => {
     const { system, denying } = await openBusy({ ignore: ['order.placed'] }, 'g')
     expect(await queuesOf(system)).toBeUndefined()
-    expect(await queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).toEqual(['shop.fifo'])
+    await expect(queuesOf(denying(({ input }) => input['IndexName'] === 'open'))).rejects.toThrow(
+      'Missing permission: dynamodb:Query',
+    )
   })
 })

@@ -147,7 +147,6 @@ describe.each([
   ['routes', asks('Query', routesKey('').pk, ':sk')],
 ])("`replay` continues if the read of the relays' %s", (_, read) => {
   it.each([
-    ['is denied', refused('AccessDeniedException')],
     ['fails', refused()],
     ['returns nothing', async () => undefined],
   ])('%s', async (_, fault) => {
@@ -156,6 +155,14 @@ describe.each([
     await sweep(shop)
     shop.operator.always(read, fault)
     expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
+  })
+
+  it('fails, but not if it is denied', async () => {
+    const shop = await openShop()
+    await shop.order([1])
+    await sweep(shop)
+    shop.operator.always(read, refused('AccessDeniedException'))
+    await expect(start(shop, { dryRun: false })).rejects.toThrow('Missing permission: dynamodb:Query')
   })
 })
 
