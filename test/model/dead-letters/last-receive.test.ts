@@ -75,7 +75,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     ['FIFO', {}],
     ['standard', { isStandard: true }],
   ] as const)('dead-letters only the failing event of a group on a %s queue', async ([, queue]) => {
-    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+    const site = open((name) => name === 'g1' && fail(new Error('broken')), { onDeadLetter: 'continue' }, queue)
     for (const _ of upTo(10)) site.write('g')
     await site.useUpReceives(949)
     await site.pass(MINUTE)
