@@ -14,6 +14,8 @@ function hang(shop: WiredShop, ms = MINUTE - 1000): void {
   }
 }
 
+const CONTINUING = { handler: { onDeadLetter: 'continue' } } as const
+
 const deadCount = ({ rows }: WiredShop) => rows.items().filter((row) => row['status']?.S === 'dead').length
 
 describe('when a downstream outage outlasts the SQS retention period,', () => {
@@ -33,11 +35,20 @@ describe('when a downstream outage outlasts the SQS retention period,', () => {
   })
 
   it('all events are dead-lettered before they expire, even if there are too many to try each one', async () => {
-    const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
+    const shop = openWiredShop({ ...CONTINUING, names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
     hang(shop)
     await shop.order(upTo(40), 'g')
     await shop.run(5 * HOUR)
     expect(deadCount(shop)).toBe(80)
+  })
+
+  it('the events behind a dead letter that holds their group are parked before they expire', async () => {
+    const shop = openWiredShop({ names: ['pay', 'mail'], retentionSeconds: (4 * HOUR) / 1000 })
+    hang(shop)
+    await shop.order(upTo(40), 'g')
+    await shop.run(5 * HOUR)
+    expect(deadCount(shop)).toBe(2)
+    expect(await shop.listed()).toHaveLength(80)
   })
 })
 
@@ -51,7 +62,7 @@ describe('an event near the end of the SQS retention period', () => {
   }
 
   it('is still handled after the previous event in its group is dead-lettered', async () => {
-    const shop = await expiring([1, 2, 3])
+    const shop = await expiring([1, 2, 3], CONTINUING)
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
@@ -59,7 +70,7 @@ describe('an event near the end of the SQS retention period', () => {
   })
 
   it('is dead-lettered without an attempt if the handler has just hung on another event', async () => {
-    const shop = await expiring([1, 2])
+    const shop = await expiring([1, 2], CONTINUING)
     hang(shop, 5000)
     await shop.run()
     shop.fix()
@@ -69,7 +80,7 @@ describe('an event near the end of the SQS retention period', () => {
   })
 
   it('is attempted normally two minutes after the handler hung on another event', async () => {
-    const shop = await expiring([1, 2])
+    const shop = await expiring([1, 2], CONTINUING)
     hang(shop, 5000)
     await shop.deliver(1)
     shop.fix()
