@@ -64,7 +64,7 @@ test('the console shows a fan-out handler that is between two pages as running, 
     [true],
     0,
     'running, 2 pages written',
-    [{ at: expect.any(Number), state: 'running', text: 'running', hasPages: true }],
+    [{ at: expect.any(Number), stateName: 'running', text: 'running', hasPages: true }],
   ])
 })
 
