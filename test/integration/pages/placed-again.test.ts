@@ -5,7 +5,7 @@ import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
 import { shopOptions } from '../../../examples/shop/src/shop-consumer.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { DAY, HOUR } from '../../support/durations.ts'
+import { HOUR } from '../../support/durations.ts'
 import { openExample, openPage } from './open-page.ts'
 
 const ORDER = { orderId: '17', customerId: 'ann', sku: 'tea', quantity: 2 }
@@ -51,7 +51,7 @@ describe('the example shop', () => {
     const { aws, place, pay, item, expire } = await openShop()
     await place(ORDER)
     await pay(ORDER)
-    await aws.advanceTime(40 * DAY)
+    await aws.advanceTime(HOUR)
     await expire(prefix)
     const paid = await item('ORDER#17')
 
@@ -89,7 +89,7 @@ it('the example with a deadline keeps a paid order that is placed again after it
   await place(order)
   await (await handlerOf('pay'))(order)
   await place(order)
-  await aws.advanceTime(40 * DAY)
+  await aws.advanceTime(HOUR)
   await expire()
 
   await expect(place(order)).rejects.toMatchObject({ code: 'CONDITION_FAILED' })

@@ -44,15 +44,16 @@ it('the sample app writes one event for a repeated order', async () => {
 it.each([
   { days: 8, group: undefined },
   { days: 31, group: 'ann' },
-])('a key is still a duplicate after `advanceTime` by $days days, with the group $group', async ({ days, group }) => {
+])('a key is free again after `advanceTime` by $days days, with the group $group', async ({ days, group }) => {
   const { aws } = await openPage(PAGE)
   await aws.deliverTo({ name: 'bank', handlers: [on('deposited', 'note', () => {})] })
   const outbox = createOutbox()
   const deposit = () => outbox.transact({ events: [{ source: 'bank', type: 'deposited', key: 'r-1', group, data: 1 }] })
   expect(await deposit()).toMatchObject({ duplicate: false })
-  await aws.idle()
-
-  await aws.advanceTime(days * DAY)
-
+  await aws.advanceTime(DAY)
   expect(await deposit()).toMatchObject({ duplicate: true })
+
+  await aws.advanceTime((days - 1) * DAY)
+
+  expect(await deposit()).toMatchObject({ duplicate: false })
 })

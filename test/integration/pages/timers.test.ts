@@ -189,14 +189,18 @@ describe('the monthly invoice', () => {
     expect(await billed()).toEqual([1200, 0])
   })
 
-  it('misses a dead letter of usage if each type has its own handler name', async () => {
+  it('also waits for a dead letter of usage if each type has its own handler name', async () => {
     const { aws, failing, use, billed } = await openBilling((handler) =>
       handler.types.map((type) => ({ ...handler, name: type, types: [type] })),
     )
     failing.add('usage.recorded')
     await use('r-1', 1200)
     await aws.advanceTime(HOUR)
-    expect(await billed()).toEqual([0])
+    expect(await billed()).toEqual([])
+    failing.clear()
+    await redrive(aws.system(), { ...ANN, select: { all: true } })
+    await aws.advanceTime(HOUR)
+    expect(await billed()).toEqual([1200])
   })
 
   it("includes usage after the deadline until the timer's handler has committed", async () => {
