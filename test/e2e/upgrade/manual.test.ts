@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { globSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join, posix, relative } from 'node:path'
 import { beforeAll, expect, inject, it } from 'vitest'
 import type { JsonTestResults } from 'vitest/node'
 import { ensureBundles } from '../../support/cdk/cdk.ts'
@@ -10,14 +10,25 @@ import { ANNOUNCE, BREAKS } from './breaks.ts'
 
 /*
  * The last release has tests that compile and run the samples of its manual, and its examples have tests of their own.
- * Here they run in a copy of that release, in which `dynamodb-outbox` means this checkout.
+ * Here they run in a copy of that release, in which `dynamodb-outbox` means this checkout. So does the harness of those
+ * tests, or the release's own consumer and test kit would run the samples.
  */
 
-const LONG = { timeout: 20 * MINUTE }
+/** The limit of one process. It ends before its test does, so that it is not left running, and its output is shown. */
+const PROCESS_MS = 15 * MINUTE
+const LONG = { timeout: PROCESS_MS + MINUTE }
+/** The imports of the tests that lead to this checkout: the public names, and all helpers but the reader of the manual. */
+const HARNESS = [
+  /^(src|cdk)\/(\w+\/)?index\.ts$/,
+  /^src\/(ledger\/dynamo-ledger|testing\/.+)\.ts$/,
+  /^test\/(support\/(?!project\/)|integration\/cdk\/)/,
+]
 /** These test the release's own CLI, scripts and procedures, and import no sample. */
 const WITHOUT_SAMPLES = ['commands', 'list-duplicates', 'runbook', 'troubleshooting']
 /** It needs the package `stripe`, which is not installed here. */
 const WITHOUT_PACKAGES = 'payments'
+const TESTS = 'test/integration/pages/'
+const BUILD_TEMPLATES = 'cdk/template/build-template.ts'
 
 let folder: string
 beforeAll(() => {
@@ -33,13 +44,26 @@ beforeAll(() => {
     join(folder, 'tsdown.config.ts'),
     `import builds from '${back}/tsdown.config.ts'\nexport default [{ entry: Object.fromEntries(${entries}) }]\n`,
   )
+  // The release's own script would put its templates into this checkout's `dist`.
+  writeFileSync(join(folder, BUILD_TEMPLATES), `import '../../${back}/${BUILD_TEMPLATES}'\n`)
+
+  for (const file of globSync(join(folder, TESTS, '*.ts'))) {
+    const code = readFileSync(file, 'utf8').replace(/(?<=from ')\.\.\/[^']+/g, (specifier) => {
+      const path = posix.join(TESTS, specifier)
+      return HARNESS.some((pattern) => pattern.test(path)) ? `../../../${back}/${path}` : specifier
+    })
+    writeFileSync(file, code)
+  }
 })
 
-/** Runs Node in the copy, and returns what it printed, also if it fails. */
+/** Runs Node in the copy, and returns what it printed, also if it fails. Rejects if it does not end in time. */
 function node(args: readonly string[], cwd = folder): Promise<string> {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^VITEST(?!_MAX_WORKERS)/.test(name)))
-  return new Promise((resolve) => {
-    execFile(process.execPath, args, { cwd, env, maxBuffer: 2 ** 26 }, (_, stdout, stderr) => resolve(stdout + stderr))
+  return new Promise((resolve, reject) => {
+    execFile(process.execPath, args, { cwd, env, maxBuffer: 2 ** 26, timeout: PROCESS_MS }, (error, stdout, stderr) => {
+      if (error?.killed) reject(new Error(`This process did not end. Its last output:\n${stdout.slice(-3000)}`))
+      else resolve(stdout + stderr)
+    })
   })
 }
 
@@ -54,9 +78,9 @@ function expectAnnounced(failures: ReadonlyMap<string, string>, announced: reado
 it("the samples of the last release's manual compile and pass, but for the announced breaks", LONG, async () => {
   const report = join(folder, 'report.json')
   const printed = await node([
-    ...[join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', 'test/integration/pages/', '--maxWorkers=1'],
+    ...[join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', TESTS, '--maxWorkers=1'],
     ...WITHOUT_SAMPLES.map((name) => `--exclude=**/${name}.test.ts`),
-    ...['--reporter=json', `--outputFile=${report}`],
+    ...['--reporter=verbose', '--reporter=json', `--outputFile=${report}`],
   ])
   const { numPassedTests, testResults }: JsonTestResults = JSON.parse(readFileSync(report, 'utf8'))
 
@@ -68,7 +92,8 @@ it("the samples of the last release's manual compile and pass, but for the annou
       if (status === 'failed') failures.set(`${page}: ${fullName}`, failureMessages?.join('\n') ?? '')
   }
   expectAnnounced(failures, BREAKS.samples)
-  expect(numPassedTests, printed).toBeGreaterThan(150)
+  // The release has 315 such tests. Far fewer mean that the run has lost its files.
+  expect(numPassedTests, printed).toBeGreaterThan(290)
 })
 
 it("the last release's examples compile and pass their tests, but for the announced breaks", LONG, async () => {
