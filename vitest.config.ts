@@ -48,7 +48,8 @@ export default defineConfig(({ mode }) => {
       coverage: { include: IN_PRODUCTION, exclude: BUILD_SCRIPTS, reporter: ['text-summary', 'html'] },
       globalSetup: './test/support/tooling/test-files.ts',
       include: mode === 'quick' ? QUICK : ['test/**/*.test.ts'],
-      exclude: ['test/e2e/**', 'test/project/**', ...(mode === 'rest' ? QUICK : [])],
+      // `test/.vitest` has the temporary files of other runs, such as a copy of the last release with all its tests.
+      exclude: ['test/e2e/**', 'test/project/**', 'test/.vitest/**', ...(mode === 'rest' ? QUICK : [])],
     },
   }
 })
