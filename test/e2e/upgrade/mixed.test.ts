@@ -130,3 +130,8 @@ it("the current consumer accepts the last release's handlers and queue, as from 
   expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   expect(await now.deadLetters()).toEqual([])
 })
+
+it("the current consumer refuses the last release's ledger at startup, because it cannot hold a whole group", async () => {
+  const { old, now } = await start()
+  expect(() => now.api.createConsumer({ ...old.app, queue: now.queue })).toThrow('from the same version')
+})
