@@ -14,6 +14,7 @@ import type { DeliveryResult, DispatchRun } from './run.ts'
  *      the pending row. Both then take it out of `heldBack`.
  *   3. Rows settle in order. At the first row that stays pending, `settleInOrder` sets `blocked`, which stays set.
  *   4. From then on, `sendAhead` serves the destinations that are not held back, but settles no row.
+ *   5. A worker's dead letter can hold its group. The pending row right behind it then blocks all later ones.
  *
  * See "One destination is down" in docs/internals/relay.md.
  */
@@ -34,6 +35,8 @@ export type ParsedKeyedRow = Exclude<ParsedRow, { kind: 'unreadable' }> & { read
 export type SendState = {
   /** True if an earlier row is still pending, so that no later row may be marked as relayed or dead. */
   blocked: boolean
+  /** True if the last settled row that was read holds its group. */
+  isHeld: boolean
   /**
    * The destinations that did not accept a row. To preserve the order, they are not sent any later row of the group.
    */
@@ -48,7 +51,7 @@ export type SendState = {
 }
 
 export function createSendState(settled = new Set<string>()): SendState {
-  return { blocked: false, heldBack: new Set(), settled, marked: [] }
+  return { blocked: false, isHeld: false, heldBack: new Set(), settled, marked: [] }
 }
 
 /**
@@ -60,8 +63,11 @@ const ROUTE_WAIT_MS = 3_600_000
 /** An outbox row that is not yet relayed or dead. `answers` holds each destination's response. */
 type OpenRow = { readonly parsed: ParsedKeyedRow; readonly answers: Map<string, DeliveryResult> } & (
   | { readonly kind: 'sendable'; readonly row: PendingRow; readonly destinations: readonly string[] }
-  /** It may be sent later, so its group waits: it has no route yet, has a newer format, or is another Region's. */
-  | { readonly kind: 'blocking'; readonly row?: PendingRow }
+  /**
+   * It may be sent later, so its group waits: it has no route yet, has a newer format, is another Region's, or is
+   * behind a dead letter that holds the group (`isHeld`).
+   */
+  | { readonly kind: 'blocking'; readonly row?: PendingRow; readonly isHeld?: true }
   /** It becomes a dead letter: it is malformed, or has waited too long for a route. */
   | { readonly kind: 'undeliverable'; readonly row?: PendingRow; readonly reason: string }
 )
@@ -83,8 +89,8 @@ export async function relayUngrouped(
  * epoch milliseconds.
  *
  * Returns false if the caller should stop sending the group: all destinations have failed, the deadline has passed, or
- * a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region, or
- * could not be marked as dead.
+ * a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region,
+ * could not be marked as dead, or is a dead letter that holds it.
  */
 export async function relayRows(
   run: DispatchRun,
@@ -178,9 +184,12 @@ function openRow(run: DispatchRun, sendState: SendState, parsed: ParsedRow): Ope
       return undefined
     case 'settled':
       sendState.settled.add(keyText(parsed.key))
+      sendState.isHeld = parsed.holds === true
       return undefined
     case 'pending': {
       const { row } = parsed
+      // Even a forgotten row waits. If it were marked, the group would seem to have gone on.
+      if (sendState.isHeld) return { kind: 'blocking', parsed, row, answers, isHeld: true }
       if (row.derivedId) run.telemetry.count('foreignRows')
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
       if (destinations !== undefined) return { kind: 'sendable', parsed, row, destinations, answers }
@@ -194,6 +203,7 @@ function openRow(run: DispatchRun, sendState: SendState, parsed: ParsedRow): Ope
       return { kind: 'blocking', parsed, row, answers }
     }
     case 'malformed':
+      if (sendState.isHeld) return { kind: 'blocking', parsed, answers }
       run.telemetry.count('malformedRows')
       return { kind: 'undeliverable', parsed, answers, reason: MALFORMED + parsed.reason }
     default:
@@ -232,7 +242,8 @@ async function sendInOrder(
  * first row that must stay pending. Also stops after dead-lettering a row, so that the caller can send the rows that
  * were waiting behind it.
  *
- * Returns how many rows are now relayed or dead, or undefined if dead-lettering failed.
+ * Returns how many rows are now relayed or dead, or undefined if dead-lettering failed or the dead letter holds its
+ * group.
  */
 async function settleInOrder(
   run: DispatchRun,
@@ -248,10 +259,12 @@ async function settleInOrder(
       sendState.settled.add(keyText(parsed.key))
     } else if (next.state === 'dead' && (await deadLetterInOrder(run, sendState, openRow, next.refusal))) {
       sendState.settled.add(keyText(parsed.key))
+      if (next.refusal.holds) return undefined
       for (const name of namesWith(answers, 'refused')) sendState.heldBack.delete(name)
       return index + 1
     } else {
       sendState.blocked = true
+      if (openRow.kind === 'blocking' && openRow.isHeld && openRow.row) await run.onHeld?.(openRow.row)
       if (next.state === 'pending') return index
       await recordAccepted(run, open.slice(index), [])
       return undefined
@@ -316,7 +329,7 @@ async function deadLetterInOrder(
   run: DispatchRun,
   sendState: SendState,
   open: OpenRow,
-  { reason: cause, logged }: Refusal,
+  { reason: cause, logged, holds }: Refusal,
 ): Promise<boolean> {
   const { parsed, answers } = open
   const destinations = open.kind === 'sendable' ? open.destinations : []
@@ -339,6 +352,7 @@ async function deadLetterInOrder(
     reason,
     at: run.clock.now(),
     accepted: namesWith(answers, 'accepted'),
+    holds,
   }
 
   try {

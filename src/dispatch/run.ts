@@ -27,9 +27,9 @@ export type DeliveryResult =
   | { readonly status: 'accepted' }
   /**
    * The destination rejected the event permanently. If `reason` may contain customer data, `logged` is the text to log
-   * instead.
+   * instead. A worker sets `holds` if the group's later rows must wait for the dead letter.
    */
-  | { readonly status: 'refused'; readonly reason: string; readonly logged?: string }
+  | { readonly status: 'refused'; readonly reason: string; readonly logged?: string; readonly holds?: boolean }
   | { readonly status: 'failed' | 'unsent' }
 
 /**
@@ -64,6 +64,8 @@ export type DispatchRun = {
   readonly logsDestinations?: boolean
   /** Called after a row has been marked as dead. */
   readonly onDeadLetter?: () => void
+  /** Called with the first row that waits behind a dead letter that holds its group. Never rejects. */
+  readonly onHeld?: (row: PendingRow) => Promise<void>
   /**
    * Runs one request against the outbox table, with a concurrency limit and a timeout. Rejects if the request fails or
    * times out.

@@ -51,7 +51,7 @@ export type IndexEntry = RowKey & {
 
 /** A projection of a row's primary key and delivery state, without the event body. */
 export const STATE_ONLY = {
-  ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires, #due',
+  ProjectionExpression: '#pk, #sk, #shard, #ahead, #expires, #due, #holds',
   ExpressionAttributeNames: {
     '#pk': 'pk',
     '#sk': 'sk',
@@ -59,6 +59,7 @@ export const STATE_ONLY = {
     '#ahead': 'ahead',
     '#expires': 'expires',
     '#due': 'due',
+    '#holds': 'holds',
   },
 }
 

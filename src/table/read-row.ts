@@ -84,8 +84,8 @@ export type PendingRow = RowKey & {
  */
 export type ParsedRow =
   | { readonly kind: 'pending'; readonly key: RowKey; readonly row: PendingRow }
-  /** The row is relayed, dead or canceled. */
-  | { readonly kind: 'settled'; readonly key: RowKey }
+  /** The row is relayed, dead or canceled. `holds` is set for a worker if the group's next row must wait for it. */
+  | { readonly kind: 'settled'; readonly key: RowKey; readonly holds?: true }
   /**
    * The row is skipped because it is still scheduled, or because it uses the other delivery mode: a relay skips rows
    * for workers, and a worker skips rows for the relay.
@@ -124,6 +124,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
 
   const shard = textOf(image['shard'])
   const state = rowState(shard)
+  if (taker === 'worker' && isHolding(image)) return { kind: 'settled', key, holds: true }
   if (shard === undefined || state === 'relayed' || state === 'dead') return { kind: 'settled', key }
   if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'skipped', key }
 
@@ -185,6 +186,11 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
  * decompressed on each access, because 6 MB of compressed rows can expand to 1 GB, far more than the function's memory.
  */
 const HELD_LENGTH = 65_536
+
+/** Whether a row is a worker's dead letter for which its group's next row waits. */
+export function isHolding({ shard, holds }: RowImage): boolean {
+  return holds?.BOOL === true && rowState(textOf(shard)) === 'dead'
+}
 
 /** Returns a row's primary key, or undefined if `pk` or `sk` is not a string. */
 export function keyOf(image: RowImage | undefined): RowKey | undefined {

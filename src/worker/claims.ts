@@ -3,7 +3,7 @@ import { dynamoReason } from '../aws/unusable-key.ts'
 import type { Backoff } from '../base/backoff.ts'
 import { failureReason } from '../base/errors.ts'
 import { checkShortName } from '../base/handler-names.ts'
-import { checkOptions, checkRange } from '../base/options.ts'
+import { checkOptions, checkRange, invalidSetting } from '../base/options.ts'
 import { checkBackoff, RANGES } from '../base/retry-options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
@@ -19,6 +19,7 @@ import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { decideWait } from './decide.ts'
 import { deadLetterResult } from './handle-row.ts'
+import { noteClaimer } from './owner.ts'
 import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import type { RowResult } from './visit.ts'
@@ -48,6 +49,11 @@ export type ClaimerOptions = TableOptions & {
   readonly maxAttempts?: number
   /** The delays between attempts, in seconds, 0–86400. Default: 5, then doubled each time, up to 300. */
   readonly backoff?: Partial<Backoff>
+  /**
+   * What happens to the rest of a group after one of its events becomes a dead letter. With `'hold'`, its later events
+   * wait until you redrive or discard the dead letter. With `'continue'`, you can claim them. Default: `'hold'`.
+   */
+  readonly onDeadLetter?: 'continue' | 'hold'
 }
 
 const OPTIONS = {
@@ -56,6 +62,7 @@ const OPTIONS = {
   handler: true,
   maxAttempts: true,
   backoff: true,
+  onDeadLetter: true,
 } satisfies Record<keyof ClaimerOptions, true>
 
 /**
@@ -120,10 +127,12 @@ const PERMANENT =
 export function createClaimer(given: ClaimerOptions): Claimer {
   const options = checkOptions('createClaimer', given, OPTIONS)
   if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
-  const { consumer, handler } = options
+  const { consumer, handler, onDeadLetter = 'hold' } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
   const maxAttempts = checkRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const backoff = checkBackoff(options.backoff)
+  if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
+    throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
 
   const table = openTable(options)
@@ -172,15 +181,16 @@ export function createClaimer(given: ClaimerOptions): Claimer {
    * letter. Otherwise it stays pending.
    */
   const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<RowResult> => {
+    const holds = row.group !== undefined && onDeadLetter === 'hold'
     switch (outcome.status) {
       case 'handled':
       case 'done':
         return { status: 'accepted' }
       case 'dead':
-        return deadLetterResult(name)
+        return { ...deadLetterResult(name), holds }
       case 'exhausted':
         await ledger.markDead(outcome.exhausted)
-        return deadLetterResult(name, outcome.exhausted.failure)
+        return { ...deadLetterResult(name, outcome.exhausted.failure), holds }
       case 'suspect':
         if (await schedule.reserve(row)) suspect = { row, reservedAt: clock.now() }
         return WAITS
@@ -274,7 +284,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       const isSuspectWaiting = (): boolean => suspect !== undefined && open.size > 0
       const isFull = (): boolean => found.length >= limit || isSingleRunning() || isSuspectWaiting()
 
-      nameCheck ??= table.checkName(name)
+      nameCheck ??= noteClaimer(table, name)
       await Promise.all([ledger.pauses.refresh([name]), nameCheck])
       const failure = ledger.pauses.failure(name)
       if (failure !== undefined) {

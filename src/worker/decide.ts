@@ -8,6 +8,8 @@ import { isDueAt } from '../table/row.ts'
 const SOON_MS = 250
 /** A wait up to this length is not worth a write, unless it has to correct another process's write. */
 export const SHORT_WAIT_MS = 5000
+/** The wait of a held group. It only has to be longer than any two leases, so that the later rows do not end it. */
+const HELD_MS = 86_400_000
 
 /** The decision that a row stays pending. */
 export type Wait = {
@@ -99,6 +101,11 @@ function postponedUntil({ row: { due = 0 }, now }: WaitFacts): number | undefine
 /** Decides the wait of a row that this process cannot deal with now. Other processes can take it at once. */
 export function decideStall(facts: WaitFacts): Wait {
   return { ...decideWait(facts, facts.now + SHORT_WAIT_MS), isStall: true }
+}
+
+/** Decides the wait of the first row behind a dead letter that holds its group. Only an operator can end it. */
+export function decideHeld(row: WaitFacts['row'], now: number): Wait {
+  return decideWait({ row, now, isOwner: false }, now + HELD_MS)
 }
 
 /**

@@ -290,14 +290,21 @@ async function accept(
 
 async function refuse(
   worker: WorkerDependencies,
-  { row, id }: OpenEvent,
+  { row, id, jobs }: OpenEvent,
   ends: Outcomes,
   isOwner: boolean,
 ): Promise<RowResult> {
   const { clock, ledger, logger, telemetry } = worker
-  const refusals: RowResult[] = []
+  // An event that reached no handler, because it cannot be parsed or has an unknown type, holds nothing.
+  const holding = jobs.filter(({ kind, onDeadLetter }) => kind === 'run' && onDeadLetter !== 'continue')
+  const refusalOf = (name: string, failure?: string): Refusal => ({
+    ...deadLetterResult(name, failure),
+    holds: row.group !== undefined && holding.some((job) => job.name === name),
+  })
+
+  const refusals: Refusal[] = []
   for (const [name, end] of ends) {
-    if (end.status === 'dead') refusals.push(deadLetterResult(name))
+    if (end.status === 'dead') refusals.push(refusalOf(name))
     if (end.status !== 'exhausted') continue
 
     // Mark the event as dead in the ledger first. If the process crashes before the outbox row is marked as dead too,
@@ -308,19 +315,19 @@ async function refuse(
 
     telemetry.count('deadLettered')
     logger.error(RESULT_LOGS.dead, { eventId: id, handler: name, attempts: end.exhausted.attempts })
-    refusals.unshift(deadLetterResult(name, end.exhausted.failure))
+    refusals.unshift(refusalOf(name, end.exhausted.failure))
   }
-  return refusals[0] ?? WAITS
+  // The row stores one reason. If a handler holds the group, operators need that handler's.
+  return refusals.find(({ holds }) => holds) ?? refusals[0] ?? WAITS
 }
+
+type Refusal = Extract<RowResult, { status: 'refused' }>
 
 /**
  * Returns the result that makes an outbox row a dead letter. The error message may contain event data, so it is stored
  * but not logged.
  */
-export function deadLetterResult(
-  handler: string,
-  failure = 'gave up; `show` has the error',
-): Extract<RowResult, { status: 'refused' }> {
+export function deadLetterResult(handler: string, failure = 'gave up; `show` has the error'): Refusal {
   // The stored reason has a size limit, and prefixing the handler's name may exceed it. Split the text into the error
   // and its root cause, so that `reasonWithCause` can shorten the error and keep the cause.
   const [error = '', ...causes] = (handler + HANDLER_SEPARATOR + failure).split(CAUSED_BY)

@@ -2,15 +2,17 @@ import { relayGroup } from '../dispatch/groups/relay-group.ts'
 import { type AvailableRows, readAvailable } from '../dispatch/read-available.ts'
 import { createSendState, relayRows } from '../dispatch/relay-rows.ts'
 import type { DeliveryResult, DispatchRun } from '../dispatch/run.ts'
+import { HELD_LOG } from '../handler/result/result-logs.ts'
 import type { ParsedRow, PendingRow } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
+import { decideHeld } from './decide.ts'
 import { findEarlier } from './find-earlier.ts'
 import type { Schedule } from './schedule.ts'
 import { type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
 /*
- * Which rows does one visit handle? It goes through them in order, until none is left, one has to wait, or its time
- * slice is used up while other work waits.
+ * Which rows does one visit handle? It goes through them in order, until none is left, one has to wait, a dead
+ * letter holds the group, or its time slice is used up while other work waits.
  *
  * This is the only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or
  * dead. They see the handlers as a destination that either takes a row or leaves it `unsent`.
@@ -24,6 +26,7 @@ const SLICE_EVENTS = 25
 const EVENTS_PER_CALL = 250
 const MAX_HEADS = 10_000
 const LONG_BACKLOG = 100
+const WAY_OUT = "all handlers wait; a dead letter of a handler with onDeadLetter: 'continue' holds no group"
 
 /**
  * What becomes of a row: it is marked as relayed, becomes a dead letter, or stays pending and holds up its group.
@@ -114,11 +117,16 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
 
       const result = await handle(row)
       events += 1
-      if (result.status !== 'waits') heads.delete(pk)
+      const goesOn = result.status === 'accepted' || (result.status === 'refused' && !result.holds)
+      if (goesOn) heads.delete(pk)
       return result
     }
+    const onHeld = async (row: PendingRow): Promise<void> => {
+      heads.set(pk, Number(row.sk))
+      await run.onHeld?.(row)
+    }
 
-    const slice = { ...sendingTo(run, handleInSlice), over: () => isOver || run.over() }
+    const slice = { ...sendingTo(run, handleInSlice), onHeld, over: () => isOver || run.over() }
     const relayFrom = async (starts: readonly number[]): Promise<void> => {
       await relayGroup(slice, { pk, sequences: starts, reach: 'whole' })
       while (restartAt !== undefined) {
@@ -152,12 +160,17 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
       last = await visitor.handle(row)
       return last
     }
+    const onHeld = async (row: PendingRow): Promise<void> => {
+      const wait = decideHeld(row, run.clock.now())
+      if (wait.write !== 'never') run.logger.warn(HELD_LOG, { eventId: row.id, hint: WAY_OUT })
+      last = { status: 'waits', isStall: !(await schedule.wait(row, wait)) }
+    }
 
     const visit = async (): Promise<void> => {
       let isUnfinished = true
       try {
         const isGroup = isOrderedKey(work[0])
-        const wasCutShort = await (isGroup ? visitGroup : visitRow)(run, work, { ...visitor, handle })
+        const wasCutShort = await (isGroup ? visitGroup : visitRow)({ ...run, onHeld }, work, { ...visitor, handle })
         // An ungrouped row that waits as planned gets a new GSI entry. The later rows of a group do not.
         isUnfinished = wasCutShort || (last?.status === 'waits' && (isGroup || last.isStall))
       } finally {

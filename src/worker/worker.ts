@@ -1,7 +1,8 @@
 import { dynamoReason } from '../aws/unusable-key.ts'
 import { chunksOf } from '../base/chunks.ts'
+import { checkShortName } from '../base/handler-names.ts'
 import { omitUndefined } from '../base/members.ts'
-import { checkOptions, checkRange, invalidSetting } from '../base/options.ts'
+import { checkOptions, checkRange } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
@@ -11,17 +12,22 @@ import { checkRegistry } from '../handler/define/registry.ts'
 import { isOrderedKey } from '../table/row.ts'
 import type { Committer } from '../transaction/commit.ts'
 import { createRowHandler } from './handle-row.ts'
+import { takeSource } from './owner.ts'
 import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import { type Rows, readUngrouped } from './visit.ts'
 
 export type WorkerOptions = TableOptions & {
   /**
-   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. All processes that share the
-   * work must use the same name. Workers with different names on one source compete for its events instead of each
-   * receiving all of them.
+   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. The first name that starts on a source owns it,
+   * and a worker with another name is refused. Otherwise each would get only some of the events.
    */
   readonly name: string
+  /**
+   * To rename a worker, set this to its previous `name`. The worker then takes over the source. An unfinished event
+   * runs again in all handlers, because their full names change.
+   */
+  readonly formerName?: string
   /** At least one handler, created with `on`. All workers of a source must have the same handlers. */
   readonly handlers: readonly Handler[]
   /**
@@ -55,6 +61,7 @@ export type WorkerOptions = TableOptions & {
 export const WORKER_OPTIONS = {
   ...TABLE_OPTIONS,
   name: true,
+  formerName: true,
   handlers: true,
   outbox: true,
   ignore: true,
@@ -86,7 +93,7 @@ const MAX_DOUBLINGS = 14
  * resolves when all running handlers have ended or run out of time.
  *
  * Attempts, retries and order work as in `createConsumer`. During an outage, it waits and tries again. It only rejects
- * with `INVALID_SETTING`, at the start.
+ * with `INVALID_SETTING`, at the start: for a wrong option, or if a worker with another name owns the source.
  *
  * @example
  * import { on } from 'dynamodb-outbox/consumer'
@@ -106,14 +113,9 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
   const { clock, logger, stalls, schedule } = table
 
   checkRegistry(options, options.ledger ?? table.ledger, outbox)
+  if (options.formerName !== undefined) checkShortName('formerName', options.formerName)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
-  const holding = options.handlers.findIndex(({ onDeadLetter }) => onDeadLetter === 'hold')
-  if (holding !== -1)
-    throw invalidSetting(
-      `handlers[${holding}]`,
-      "has onDeadLetter: 'hold', which needs a FIFO queue. Remove it, or use createConsumer",
-    )
   for (const { name, timeoutSeconds = 0 } of options.handlers)
     if (timeoutSeconds * 1000 >= table.leaseMs)
       logger.warn('timeoutSeconds has no effect, because leaseSeconds ends first; raise leaseSeconds', {
@@ -180,7 +182,7 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
     return fresh
   }
 
-  const nameCheck = table.checkName(options.name)
+  await takeSource(table, options, signal)
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   let counts = stalls.takeCounts()
@@ -204,5 +206,5 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
   }
 
   await pool.idle()
-  await Promise.all([run.marker.flush(), schedule.handOver(), noting, nameCheck])
+  await Promise.all([run.marker.flush(), schedule.handOver(), noting])
 }

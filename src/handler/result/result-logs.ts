@@ -7,3 +7,6 @@ export const RESULT_LOGS = {
   waits: 'event waits; no attempt is used up',
   dead: 'event became a dead letter',
 } as const
+
+/** Logged for an event that waits in a held group. */
+export const HELD_LOG = 'the group is held behind a dead letter; redrive or discard it'

@@ -1,15 +1,30 @@
-import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { type AttributeValue, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
-import { asUpdate } from '../../aws/update.ts'
+import { asUpdate, type UpdateSpec } from '../../aws/update.ts'
+import { errorName } from '../../base/errors.ts'
 import { sha256 } from '../../event/event.ts'
 import { type LedgerTable, manifestKey } from '../format/items.ts'
 
-/**
- * Records the name of a worker (a long-running process that runs handlers) when it starts for an event source. Returns
- * the previously recorded name, if any, so that the caller can warn if differently named workers compete for that
- * source.
+/*
+ * Who owns an event source? The name that the ledger stores for it: a worker's name, or a claimer's `consumer/handler`.
+ *
+ *   - A worker replaces only its own name, its former name, or that of a claimer with one of these as its consumer.
+ *   - A claimer replaces only another claimer's name, so it never locks out a worker that has started.
  */
-export type SwapWorkerName = (outboxTable: string, source: string, name: string) => Promise<string | undefined>
+
+export type SourceTaker = {
+  readonly outboxTable: string
+  readonly source: string
+  /** A worker's name, or a claimer's `consumer/handler`. */
+  readonly name: string
+  readonly formerName?: string | undefined
+}
+
+/** `previous` is the name that was stored before the call, if any. */
+export type NameSwap = { readonly status: 'stored' | 'refused'; readonly previous: string | undefined }
+
+/** Stores a name as the owner of a source, if the rules allow it. Throws if the request fails. */
+export type SwapWorkerName = (taker: SourceTaker) => Promise<NameSwap>
 
 /**
  * The TTL of a recorded worker name. It is long, because a worker writes its name only at startup and may run for a
@@ -18,17 +33,36 @@ export type SwapWorkerName = (outboxTable: string, source: string, name: string)
 const KEEP_SECONDS = 400 * 86_400
 
 /**
- * Creates the function that stores a worker's name and returns the previous name. It uses a single `UpdateItem`,
- * because a worker's IAM role may not allow queries. The item shares the partition `manifests` with the consumers'
- * handler lists, but `readManifests` ignores it.
+ * Uses a single `UpdateItem`, because a worker's IAM role may not allow queries. The item shares the partition
+ * `manifests` with the consumers' handler lists, but `readManifests` ignores it.
  */
 export function createWorkerNames({ client, tableName, clock }: LedgerTable): SwapWorkerName {
-  return async (outboxTable, source, worker) => {
-    const key = marshalItem(manifestKey(`worker ${sha256(`${outboxTable} ${source}`).slice(0, 32)}`))
-    const set = marshalItem({ worker, expires: Math.floor(clock.now() / 1000) + KEEP_SECONDS })
-    const { Attributes } = await client.send(
-      new UpdateItemCommand({ ...asUpdate(tableName, key, { set }), ReturnValues: 'ALL_OLD' }),
-    )
-    return Attributes?.['worker']?.S
+  return async (taker) => {
+    const key = marshalItem(manifestKey(`worker ${sha256(`${taker.outboxTable} ${taker.source}`).slice(0, 32)}`))
+    const set = marshalItem({ worker: taker.name, expires: Math.floor(clock.now() / 1000) + KEEP_SECONDS })
+    const update = asUpdate(tableName, key, { set, ...mayReplace(taker) })
+
+    try {
+      const { Attributes } = await client.send(
+        new UpdateItemCommand({ ...update, ReturnValues: 'ALL_OLD', ReturnValuesOnConditionCheckFailure: 'ALL_OLD' }),
+      )
+      return { status: 'stored', previous: Attributes?.['worker']?.S }
+    } catch (error) {
+      if (errorName(error) !== 'ConditionalCheckFailedException') throw error
+      const { Item } = error as { readonly Item?: Record<string, AttributeValue> }
+      return { status: 'refused', previous: Item?.['worker']?.S }
+    }
+  }
+}
+
+function mayReplace({ name, formerName = name }: SourceTaker): Pick<UpdateSpec, 'condition' | 'values'> {
+  const isNew = 'attribute_not_exists(#worker)'
+  if (name.includes('/'))
+    return { condition: `${isNew} OR contains(#worker, :slash)`, values: { ':slash': { S: '/' } } }
+
+  const isOwnClaimer = 'begins_with(#worker, :claimer) OR begins_with(#worker, :formerClaimer)'
+  return {
+    condition: `${isNew} OR #worker = :worker OR #worker = :former OR ${isOwnClaimer}`,
+    values: marshalItem({ ':former': formerName, ':claimer': `${name}/`, ':formerClaimer': `${formerName}/` }),
   }
 }

@@ -2,6 +2,7 @@ import { isGivenUp } from '../../ledger/format/state.ts'
 import { discardLedgerEntry, discardTogether } from '../../ledger/operations/change-ledger-entry.ts'
 import { eventIdOf } from '../find/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
+import { wakeHeldRows } from '../store/dynamo-held-rows.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { discardDeadRow, discardUpdate, type RowChange } from '../store/dynamo-row-changes.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
@@ -33,8 +34,10 @@ export async function discardRow(
     if (dead.length === 0) return discardDeadRow(system, row, entry, keepSeconds)
 
     for (const one of dead.slice(MAX_TOGETHER)) await discardLedgerEntry(one, entry, (now) => isGivenUp(now.row))
-    if (await discardTogether(dead.slice(0, MAX_TOGETHER), entry, discardUpdate(system, found, entry, keepSeconds)))
-      return 'written'
+    const update = discardUpdate(system, found, entry, keepSeconds)
+    const isWritten = await discardTogether(dead.slice(0, MAX_TOGETHER), entry, update)
+    if (row.holds) await wakeHeldRows(system, row)
+    if (isWritten) return 'written'
   }
   return 'changed'
 }

@@ -346,12 +346,17 @@ async function eraseFromTables(
   const { undelivered = false, signal } = options
   const retention = createRowRetention(system)
 
-  await forEachConcurrently(events, CONCURRENCY, async (event) => {
+  const eraseOne = async (event: FoundEvent): Promise<void> => {
     if (signal?.aborted) return
     resumption.add(storedLettersOf(system, event))
     erased.push(await erase(system, event, act, undelivered, retention))
     unerased.delete(event.id)
-  })
+  }
+
+  // Erasing a worker's dead letter releases its group, so the events that wait behind it must be gone first.
+  const { holding = [], other = [] } = Object.groupBy(events, ({ row }) => (row?.summary.holds ? 'holding' : 'other'))
+  await forEachConcurrently(other, CONCURRENCY, eraseOne)
+  await forEachConcurrently(holding, CONCURRENCY, eraseOne)
 }
 
 /** Resumes the groups that the erased dead letters held, unless that would run a parked event in `unerased`. */

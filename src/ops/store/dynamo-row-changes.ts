@@ -9,6 +9,7 @@ import { rowKey } from '../../table/row.ts'
 import { type OperatorChange, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
+import { wakeHeldRows } from './dynamo-held-rows.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
 import { type Attributes, historyValue, sendUpdate } from './dynamo-update.ts'
 
@@ -85,6 +86,8 @@ async function changeRow(system: CheckedSystem, row: RowSummary, change: UpdateS
   // failed write has returned.
   if (found !== undefined && storedIdOf(found) !== row.id && eventIdentityOf(found, row).id === row.id)
     found = await write(system, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
+  // Also after a failed condition, which a lost response can cause.
+  if (row.holds) await wakeHeldRows(system, row)
   return found === undefined ? 'written' : 'changed'
 }
 

@@ -106,7 +106,7 @@ const worker: Part = (world) => {
 const claimer: Part = (world) => {
   const { dynamo: client, clock, counts } = world
   const ledger = createLedger({ client, tableName: 'ledger', clock })
-  const names = { source: SOURCE, consumer: 'shop', handler: 'export' }
+  const names = { source: SOURCE, consumer: 'shop', handler: 'export', onDeadLetter: 'continue' } as const
   const { claim } = createClaimer({ ...names, client, tableName, ledger, clock, logger, maxAttempts: 2 })
   const handle = async ({ event, attempt, acknowledge, fail, release, renew }: ClaimedEvent): Promise<unknown> => {
     if (event.type === 'waits' && clock.random() < 0.2) return release()

@@ -14,9 +14,14 @@ const WORKERS = '--worker-source shop --ledger-table ledger'
 const tablesWith = (shop: Shop, text: string): string[] =>
   ['outbox', 'ledger'].filter((name) => contains(shop.table(name).items(), text))
 
-const sell = on('sold', 'sell', ({ data }) => {
-  if (data === 'secret-old') throw permanentError(`Cannot sell to ${data}`)
-})
+const sell = on(
+  'sold',
+  'sell',
+  ({ data }) => {
+    if (data === 'secret-old') throw permanentError(`Cannot sell to ${data}`)
+  },
+  { onDeadLetter: 'continue' },
+)
 
 /** Writes an event with `KEY` in a group, and runs a worker until it is handled or dead. */
 async function writeAndWork(shop: Shop, data: string): Promise<void> {

@@ -21,8 +21,14 @@ type Parts = Required<
  */
 export async function runClaimLoop(options: WorkerOptions & Parts): Promise<void> {
   const { name: consumer, handlers, outbox: _outbox, concurrency: _concurrency, ...table } = options
-  const { name: handler, maxAttempts, backoff, run } = handlers.at(-1) as Parts['handlers'][number]
-  const claimer = createClaimer({ ...table, consumer, handler, maxAttempts, backoff })
+  const {
+    name: handler,
+    maxAttempts,
+    backoff,
+    onDeadLetter = 'hold',
+    run,
+  } = handlers.at(-1) as Parts['handlers'][number]
+  const claimer = createClaimer({ ...table, consumer, handler, maxAttempts, backoff, onDeadLetter })
   const commit = (TransactItems: never) => options.client?.send(new TransactWriteItemsCommand({ TransactItems }))
   for (;;) {
     const claimed = await claimer.claim()

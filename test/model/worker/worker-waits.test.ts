@@ -37,7 +37,10 @@ it.each([undefined, 1])(
 )
 
 describe.each(['worker', 'claimer'] as const)('a %s', (runner) => {
-  it('makes few requests while many groups wait for an hour, each with a second event', SLOW, async () => {
+  it.each([
+    ['wait for an hour', { backoff: { firstSeconds: 3600 } }],
+    ['are held', { maxAttempts: 1 }],
+  ])('makes few requests while many groups %s, each with a second event', SLOW, async (_, options) => {
     const site: WorkerSite = openWorkerSite({
       seed,
       runner,
@@ -49,7 +52,7 @@ describe.each(['worker', 'claimer'] as const)('a %s', (runner) => {
             site.noteStart(event)
             throw new Error('no')
           },
-          { backoff: { firstSeconds: 3600 } },
+          options,
         ),
       ],
     })
@@ -60,5 +63,6 @@ describe.each(['worker', 'claimer'] as const)('a %s', (runner) => {
     const polling = runner === 'worker' ? 4 : 16
     const { requests } = await site.measure(5 * MINUTE)
     expect(requests).toBeLessThanOrEqual(polling + 0.016 * EVENTS)
+    expect(site.startedAt.size).toBe(EVENTS)
   })
 })

@@ -1,9 +1,11 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { permanentError } from '../../../src/consumer/index.ts'
 import { encodeBody } from '../../../src/event/codec.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { discard, redrive } from '../../../src/ops/index.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { eventId } from '../../support/identity.ts'
@@ -18,6 +20,7 @@ const OPERATIONS = {
 }
 const HANDLERS = ['one', 'two']
 const RESTART_MS = 3000
+const OPERATOR_MS = 30_000
 
 const plan = fc.record({
   faultPlan: fc.record<FaultPlan>({
@@ -33,7 +36,12 @@ const plan = fc.record({
     size: 'max',
   }),
   /** The handlers' behavior on each successive run. Once the list is used up, they commit normally. */
-  acts: fc.array(fc.constantFrom('ok', 'ok', 'throw', 'die', 'slow', 'commit-throw', 'commit-die'), { maxLength: 12 }),
+  acts: fc.array(
+    fc.constantFrom('ok', 'ok', 'throw', 'give-up', 'give-up', 'die', 'slow', 'commit-throw', 'commit-die'),
+    { maxLength: 12, size: 'max' },
+  ),
+  /** What an operator does with all dead letters, once every `OPERATOR_MS`. After the list, it is always a redrive. */
+  remedies: fc.array(fc.constantFrom('nothing', 'redrive', 'discard'), { maxLength: 6 }),
 })
 
 /** Increments a counter for this event and handler, in the same transaction that records the event as handled. */
@@ -49,6 +57,7 @@ function count(name: string, event: Event, { commit }: HandlerContext): Promise<
 
 async function act(process: Process, what: string | undefined, commit: () => Promise<unknown>): Promise<void> {
   if (what === 'throw') throw new Error('broken')
+  if (what === 'give-up') throw permanentError('no')
   if (what === 'die') process.kill('by its handler')
   if (what === 'slow') await process.clock.sleep(20_000)
   await commit()
@@ -56,12 +65,12 @@ async function act(process: Process, what: string | undefined, commit: () => Pro
   if (what === 'commit-die') process.kill('by its handler, afterwards')
 }
 
-it('workers commit every event once and in group order, despite crashes and lost responses', {
+it('workers commit every event once and in group order, despite crashes, lost responses and dead letters', {
   timeout: 600_000,
 }, async () => {
-  const property = fc.asyncProperty(plan, async ({ faultPlan, workers, events, acts }) => {
+  const property = fc.asyncProperty(plan, async ({ faultPlan, workers, events, acts, remedies }) => {
     const simulator: Simulator = openSimulator(faultPlan)
-    const { scheduler, outbox, data, dynamo, spawn, transcript } = simulator
+    const { scheduler, outbox, data, dynamo, sqs, spawn, transcript } = simulator
     const begun = scheduler.now()
     const sequences = new Map<string, number>()
     const written = events
@@ -77,13 +86,11 @@ it('workers commit every event once and in group order, despite crashes and lost
         scheduler.at(created + n, () =>
           outbox.put(row(key, { body, shard, created, due: created, region: REGION }) as never),
         )
-        return { id: eventId(names), group, sequence }
+        return { id: eventId(names), key, group }
       })
-    /** Event ids, in the order in which the handler `one` committed them. */
+    /** The event id of each commit, in order. */
     const done: string[] = []
-    data.onChange(({ after }) => {
-      if (after?.pk?.S?.endsWith(' one')) done.push(after.pk.S.split(' ')[0] ?? '')
-    })
+    data.onChange(({ after }) => void done.push(after?.pk?.S?.split(' ')[0] ?? ''))
     const script = [...acts]
     const stop = new AbortController()
     const employ = (): void => {
@@ -103,6 +110,20 @@ it('workers commit every event once and in group order, despite crashes and lost
       )
     }
     for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
+    const todo = [...remedies]
+    const operate = (): void => {
+      scheduler.in(OPERATOR_MS, operate)
+      if (!outbox.items().some(({ shard }) => shard?.S?.startsWith('d#'))) return
+      const remedy = todo.shift() ?? 'redrive'
+      if (remedy === 'nothing') return
+
+      const process = spawn('operator')
+      const clients = { dynamo: dynamo.clientFor(process), sqs: sqs.clientFor(process), clock: process.clock }
+      const system = { ...clients, outboxTable: 'outbox', ledgerTables: ['ledger'], consumers: [] }
+      // An outage can end the command.
+      ;({ redrive, discard })[remedy](system, { by: 'ann', reason: 'test', select: { all: true } }).catch(() => {})
+    }
+    scheduler.in(OPERATOR_MS, operate)
     scheduler.at(begun + 200_000, simulator.stopFaults)
     const isOver = (): boolean =>
       scheduler.steps() % 10 === 0 &&
@@ -116,14 +137,17 @@ it('workers commit every event once and in group order, despite crashes and lost
       outbox.items().filter(({ shard }) => shard !== undefined),
       transcript.text(),
     ).toEqual([])
-    for (const { id } of written)
-      for (const name of HANDLERS) expect(data.get(`${id} ${name}`, '-')?.n?.N, transcript.text()).toBe('1')
+    for (const { id, key } of written) {
+      const isDiscarded = outbox.get(key.pk, key.sk)?.history?.L?.at(-1)?.M?.action?.S === 'discard'
+      const commits = HANDLERS.map((name) => data.get(`${id} ${name}`, '-')?.n?.N ?? '0')
+        .sort()
+        .join()
+      expect(isDiscarded ? ['0,0', '0,1'] : ['1,1'], transcript.text()).toContain(commits)
+    }
     for (const group of ['g', 'h']) {
       const ids = written.filter((event) => event.group === group).map(({ id }) => id)
-      expect(
-        done.filter((id) => ids.includes(id)),
-        transcript.text(),
-      ).toEqual(ids)
+      const places = done.map((id) => ids.indexOf(id)).filter((place) => place >= 0)
+      expect(places, transcript.text()).toEqual(places.toSorted((a, b) => a - b))
     }
   })
   await fc.assert(property, runs(150))

@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { readStatus } from '../../../src/ops/index.ts'
+import { seededRandom } from '../../../src/cli/demo/chance.ts'
+import { permanentError } from '../../../src/consumer/index.ts'
+import { discard, readStatus, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const LEASE = { leaseSeconds: 900 }
 const event = (key: string) => ({ key, data: key })
@@ -242,15 +245,69 @@ it.each([
   expect((await readStatus(kit.system)).concerns.map(({ kind }) => kind)).toEqual(kinds)
 })
 
-it('a worker that cannot reach DynamoDB logs that, and `status` reports its events as overdue', async () => {
-  const kit = openWiredWorkers()
-  await kit.write(event('a'))
-  kit.wire.always(asks(''), refused())
-  const worker = kit.start([kit.handler('h')])
-  await kit.pass(91_000)
-  await worker.stop()
-  expect(kit.logs.map(({ message }) => message)).toContain('the index could not be read')
-  expect((await readStatus(kit.system)).concerns).toMatchObject([
-    { text: expect.stringContaining('an event for the workers of shop is overdue') },
-  ])
-})
+it.each([
+  ['from its start', 0, 'ledger unavailable'],
+  ['later', 1000, 'the index could not be read'],
+])(
+  'a worker that cannot reach DynamoDB %s logs that, and `status` reports its events',
+  async (_, healthyMs, logged) => {
+    const kit = openWiredWorkers()
+    const worker = kit.start([kit.handler('h')])
+    if (healthyMs > 0) await kit.pass(healthyMs)
+    kit.wire.always(asks(''), refused())
+    await kit.write(event('a'))
+    await kit.pass(91_000)
+    await worker.stop()
+    expect(kit.logs.map(({ message }) => message)).toContain(logged)
+    expect((await readStatus(kit.system)).concerns).toMatchObject([
+      { text: expect.stringContaining('an event for the workers of shop is overdue') },
+    ])
+  },
+)
+
+it.each([1, 2, 3, 4, 5])(
+  'a fleet commits each group once and in order, despite dead letters, redrives, discards and crashes (seed %i)',
+  async (seed) => {
+    const kit = openWiredWorkers()
+    const random = seededRandom(seed)
+    const groups = ['a', 'b', 'c']
+    const written = upTo(8).flatMap((n) => groups.map((group) => ({ group, data: `${group}${n}` })))
+    await kit.write(...written)
+    const effects: string[] = []
+    kit.rows.onChange(({ after }) => void (after?.['effect']?.S && effects.push(after['effect'].S)))
+
+    const handler = kit.handler('h', async ({ data }, { commit }) => {
+      await kit.clock.sleep(random() * 3000)
+      if (random() < 0.35) throw permanentError('no')
+      const Item = { pk: { S: kit.clock.id() }, sk: { S: '-' }, effect: { S: String(data) } }
+      await commit([{ Put: { TableName: 'outbox', Item } }])
+    })
+    const start = () => kit.start([handler], { leaseSeconds: 10, clock: { ...kit.clock, random } })
+    const fleet = upTo(3).map(start)
+
+    const dead = (): string[] => written.map(({ data }) => data).filter(kit.isDead)
+    const discarded: string[] = []
+    let redrives = 0
+    for (let round = 0; round < 100 && kit.waiting() + dead().length > 0; round += 1) {
+      await kit.pass(random() * 10_000)
+      for (const name of dead().filter(() => random() < 0.5)) {
+        const act = { by: 'ann', reason: 'test', select: { ids: [kit.row(name)?.['id']?.S ?? ''] } }
+        const isDiscarded = (discarded.length + redrives) % 3 === 1
+        expect(await (isDiscarded ? discard : redrive)(kit.system, act)).toMatchObject({ done: 1 })
+        if (isDiscarded) discarded.push(name)
+        else redrives += 1
+      }
+      if (round % 3 > 0) continue
+      fleet.shift()?.kill()
+      fleet.push(start())
+    }
+    for (const worker of fleet) await worker.stop()
+
+    expect(Math.min(redrives, discarded.length)).toBeGreaterThan(0)
+    const wanted = written.map(({ data }) => data).filter((name) => !discarded.includes(name))
+    for (const group of groups) {
+      const inGroup = (name: string): boolean => name.startsWith(group)
+      expect(effects.filter(inGroup)).toEqual(wanted.filter(inGroup))
+    }
+  },
+)

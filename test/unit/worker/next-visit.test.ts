@@ -137,9 +137,13 @@ describe('a group whose first row waits for an hour', () => {
     const kit = openWiredWorkers()
     await kit.write(inGroup('dead'), inGroup('waits'), inGroup('later'))
     const state = { isFixed: false }
-    const handler = kit.handler('h', ({ data }) => {
-      if (!state.isFixed) throw data === 'dead' ? permanentError('no') : retryLater({ seconds: 3600 })
-    })
+    const handler = kit.handler(
+      'h',
+      ({ data }) => {
+        if (!state.isFixed) throw data === 'dead' ? permanentError('no') : retryLater({ seconds: 3600 })
+      },
+      { onDeadLetter: 'continue' },
+    )
     const worker = kit.start([handler])
     await kit.pass(10_000)
     state.isFixed = true

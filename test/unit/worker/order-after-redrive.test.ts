@@ -7,16 +7,20 @@ import { upTo } from '../../support/up-to.ts'
 
 /**
  * Writes a group of events with these sequence numbers, and runs a worker on it. The events listed in `dead` become
- * dead letters.
+ * dead letters that hold nothing.
  */
 async function openGroup(sequences: readonly number[], dead: readonly number[]) {
   const kit = openWiredWorkers()
   const { events } = await kit.write(...sequences.map((sequence) => ({ group: 'g', sequence, data: `g${sequence}` })))
   const row = (sequence: number) => kit.row(`g${sequence}`) ?? {}
   const refusing = (failing: readonly number[]) =>
-    kit.handler('h', ({ sequence = 0 }) => {
-      if (failing.includes(sequence)) throw permanentError('no')
-    })
+    kit.handler(
+      'h',
+      ({ sequence = 0 }) => {
+        if (failing.includes(sequence)) throw permanentError('no')
+      },
+      { onDeadLetter: 'continue' },
+    )
   /**
    * Runs a new worker until no rows are pending. Returns the sequence numbers for which the handler was called, in
    * order.

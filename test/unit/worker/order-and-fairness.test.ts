@@ -40,9 +40,13 @@ describe('despite GSI lag, a worker keeps redriven events in order', () => {
     const all = inGroup(2 * between + 3)
     const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
     const { events } = await kit.write(...all)
-    const handler = kit.handler('h', ({ data }, { redriven }) => {
-      if (!redriven && bad.includes(String(data))) throw permanentError('no')
-    })
+    const handler = kit.handler(
+      'h',
+      ({ data }, { redriven }) => {
+        if (!redriven && bad.includes(String(data))) throw permanentError('no')
+      },
+      { onDeadLetter: 'continue' },
+    )
     const first = kit.start([handler])
     await kit.drain()
     await first.stop()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
-import { forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { discard, forget, listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import {
   asks,
@@ -166,7 +166,15 @@ describe('a worker', () => {
         const Item = { pk: { S: `R ${name} ${data} ${kit.runs.length}` }, sk: { S: '-' } }
         return ctx.commit([{ Put: { TableName: 'outbox', Item } }])
       })
-    return { ...kit, commits, begin: () => kit.start([commit('a'), commit('b')], { leaseSeconds: 5 }) }
+    const finish = async (): Promise<void> => {
+      await kit.until(() => kit.isDead('bad'), 5 * MINUTE)
+      await kit.pass(10_000)
+      expect(kit.runs).not.toContain('a last')
+      expect((await listDeadLetters(kit.system)).items).toHaveLength(1)
+      await discard(kit.system, { by: 'ann', reason: 'bad', select: { all: true } })
+      await kit.drain(5 * MINUTE)
+    }
+    return { ...kit, commits, finish, begin: () => kit.start([commit('a'), commit('b')], { leaseSeconds: 5 }) }
   }
 
   it.each<[string, (restart: () => void) => WireFault]>([
@@ -179,7 +187,7 @@ describe('a worker', () => {
       (world) => world.wire,
       async (world) => {
         const worker = world.begin()
-        await world.drain()
+        await world.finish()
         await worker.stop()
       },
       async (world, match, where) => {
@@ -189,7 +197,7 @@ describe('a worker', () => {
         }
         world.wire.once(match, fault(restart))
         let worker = world.begin()
-        await world.drain(5 * MINUTE)
+        await world.finish()
         await worker.stop()
         const commits = world.commits.map((text) => text.split(' ').slice(1, 3))
         expect(
@@ -197,8 +205,6 @@ describe('a worker', () => {
           where,
         ).toEqual(['flaky', 'flaky', 'bad', 'last', 'last'])
         expect(new Set(commits.map(String)).size, where).toBe(5)
-        expect((await listDeadLetters(world.system)).items, where).toHaveLength(1)
-        expect(world.isDead('bad'), where).toBe(true)
       },
       readsIndex,
     )

@@ -1,39 +1,140 @@
 import { describe, expect, it } from 'vitest'
 import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
-import { createClaimer } from '../../../src/worker/claims.ts'
+import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => String(message).includes('another name'))
+const storesName = asks('UpdateItem', '#worker')
 
-describe('a second worker that polls the same outbox table', () => {
-  it.each([
-    [
-      'warns once if it has a different name but the same event source',
-      { name: 'billing' },
-      [{ worker: 'billing', otherWorker: 'mail' }],
-    ],
-    ['logs no warning about competing workers if it has the same name as the first', { name: 'mail' }, []],
-    [
-      'logs no warning about competing workers if it handles a different event source',
-      { name: 'billing', source: 'bank' },
-      [],
-    ],
-  ])('%s', async (_, options, warnings) => {
+/** Starts and stops a worker. Returns the error with which it was refused, if any. */
+async function tryToStart(kit: WiredWorkers, options: Partial<WorkerOptions>): Promise<unknown> {
+  const worker = kit.start([kit.handler('send')], options)
+  const refusal = worker.ended.catch((error) => error)
+  await kit.pass(1000)
+  await worker.stop().catch(() => {})
+  return refusal
+}
+
+const claimOnce = (kit: WiredWorkers, consumer: string, handler: string) =>
+  kit.answered(createClaimer({ ...kit.shared, consumer, handler }).claim())
+
+describe('a second worker on a source', () => {
+  it('is refused if it has another name, so the first gets all events', async () => {
     const kit = openWiredWorkers()
-    const first = kit.start([kit.handler('send')], { name: 'mail' })
+    const mail = kit.start([kit.handler('receipt')], { name: 'mail' })
     await kit.pass(1000)
-    const second = kit.start([kit.handler('send')], options)
-    await kit.write({ key: 'k' })
+    for (const n of upTo(6)) await kit.write({ data: n })
+
+    expect(await tryToStart(kit, { name: 'billing' })).toMatchObject({
+      code: 'INVALID_SETTING',
+      message: `name is "billing", but the worker "mail" owns the source "shop", and each event reaches only one worker. Put both workers' handlers into one worker. If you have renamed "mail", set formerName: 'mail'.`,
+    })
     await kit.drain()
-    await first.stop()
-    await second.stop()
-    expect(warningsOf(kit)).toMatchObject(warnings)
+    await mail.stop()
+    expect(kit.runs.toSorted()).toEqual(upTo(6).map((n) => `receipt ${n}`))
     const manifests = await readManifests({ ...kit.shared, tableName: kit.ledger.tableName })
-    expect(new Set(manifests.map(({ name }) => name))).toEqual(new Set(['mail', options.name]))
+    expect(manifests.map(({ name }) => name)).toEqual(['mail'])
+    expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
+  })
+
+  it.each([
+    ['has the same name', { name: 'mail' }],
+    ['has another source', { name: 'billing', source: 'bank' }],
+    ['polls another outbox table', { name: 'billing', tableName: 'green' }],
+  ])('starts if it %s', async (_, options) => {
+    const kit = openWiredWorkers()
+    await tryToStart(kit, { name: 'mail' })
+    expect(await tryToStart(kit, options)).toBeUndefined()
+  })
+
+  it.each([{ name: 'mai' }, { name: 'mail2' }, { name: 'billing', formerName: 'post' }])(
+    'is refused with %j',
+    async (options) => {
+      const kit = openWiredWorkers()
+      await tryToStart(kit, { name: 'mail' })
+      expect(await tryToStart(kit, options)).toMatchObject({ code: 'INVALID_SETTING' })
+    },
+  )
+
+  it('is refused even if both start at once', async () => {
+    const kit = openWiredWorkers()
+    const workers = ['mail', 'billing'].map((name) => kit.start([kit.handler('h')], { name }))
+    const ends = Promise.allSettled(workers.map(({ ended }) => ended))
+    await kit.pass(1000)
+    for (const { stop } of workers) await stop().catch(() => {})
+    expect((await ends).map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
+  })
+
+  it('handles nothing while it cannot check its name, and is refused once it can', async () => {
+    const kit = openWiredWorkers()
+    await tryToStart(kit, { name: 'mail' })
+    await kit.write({ data: 1 })
+    kit.wire.once(storesName, () => new Promise(() => {}))
+    for (const _ of upTo(3)) kit.wire.once(storesName, refused())
+
+    const refusal = kit.start([kit.handler('h')], { name: 'billing' }).ended.catch((error) => error)
+    await kit.pass(MINUTE)
+    expect(await refusal).toMatchObject({ code: 'INVALID_SETTING' })
+    expect(kit.runs).toEqual([])
+    expect(kit.counts.get('ledgerUnavailable')).toBe(4)
   })
 })
 
-describe('createClaimer', () => {
+it('a renamed worker takes over with `formerName`, and its former name is then refused', async () => {
+  const kit = openWiredWorkers()
+  await tryToStart(kit, { name: 'mail' })
+  await kit.write({ data: 1 })
+  const renamed = { name: 'post', formerName: 'mail' }
+  expect([await tryToStart(kit, renamed), await tryToStart(kit, renamed)]).toEqual([undefined, undefined])
+  expect(kit.runs).toEqual(['send 1'])
+  expect(await tryToStart(kit, { name: 'post' })).toBeUndefined()
+  expect(await tryToStart(kit, { name: 'mail' })).toMatchObject({ code: 'INVALID_SETTING' })
+})
+
+it.each(['', 'mail/send', 7])('`formerName` cannot be %j', async (formerName) => {
+  const refusal = await tryToStart(openWiredWorkers(), { formerName: formerName as string })
+  expect(refusal).toMatchObject({ code: 'INVALID_SETTING', details: { path: 'formerName' } })
+})
+
+it('a worker whose role may not store its name says so, and handles events', async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ data: 1 })
+  kit.wire.always(storesName, refused('AccessDeniedException'))
+  expect(await tryToStart(kit, {})).toBeUndefined()
+  expect(kit.runs).toEqual(['send 1'])
+  expect(kit.logs.map(({ message }) => message)).toContainEqual(expect.stringContaining('dynamodb:UpdateItem'))
+})
+
+describe('a claimer', () => {
+  it('does not lock out its own worker, whichever starts first', async () => {
+    const kit = openWiredWorkers()
+    for (const _ of upTo(2)) {
+      await claimOnce(kit, 'mail', 'send')
+      expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
+    }
+    expect(warningsOf(kit)).toEqual([])
+  })
+
+  it('of another consumer warns, and does not take the source from a worker', async () => {
+    const kit = openWiredWorkers()
+    await tryToStart(kit, { name: 'mail' })
+    await claimOnce(kit, 'export', 'csv')
+    expect(warningsOf(kit)).toMatchObject([{ worker: 'export/csv', otherWorker: 'mail' }])
+    expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
+  })
+
+  it('keeps out a worker of another name, unless that has `formerName`', async () => {
+    const kit = openWiredWorkers()
+    await claimOnce(kit, 'export', 'csv')
+    expect(await tryToStart(kit, { name: 'mail' })).toMatchObject({
+      message: expect.stringContaining("formerName: 'export'"),
+    })
+    expect(await tryToStart(kit, { name: 'mail', formerName: 'export' })).toBeUndefined()
+  })
+
   it("warns once if two differently named polling loops compete for one source's events", async () => {
     const kit = openWiredWorkers()
     const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
@@ -55,11 +156,4 @@ describe('createClaimer', () => {
     })
     expect(await kit.answered(claimer.claim())).toHaveLength(1)
   })
-})
-
-it('workers that share a ledger are not reported as competing if they poll different outbox tables', async () => {
-  const { ledger } = openWiredWorkers()
-  await ledger.swapWorkerName?.('blue', 'shop', 'mail')
-  expect(await ledger.swapWorkerName?.('green', 'shop', 'billing')).toBeUndefined()
-  expect(await ledger.swapWorkerName?.('blue', 'shop', 'billing')).toBe('mail')
 })

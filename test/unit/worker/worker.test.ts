@@ -132,16 +132,16 @@ describe('a worker that polls the outbox table', () => {
         if (nameOf(event) === 'g 1' && attempt < 2) throw new Error('not yet')
       })
       const worker = kit.start([doomed, flaky])
-      await kit.until(() => isRelayed(kit, 'g 2'))
-      const firstRun = ['doomed g 1 false', 'flaky g 1', 'flaky g 1', 'doomed g 2 false', 'flaky g 2']
+      await kit.until(() => kit.isDead('g 1'))
+      const firstRun = ['doomed g 1 false', 'flaky g 1', 'flaky g 1']
       expect(ran).toEqual(firstRun)
       expect(row(kit, 'g 1')?.failure?.S).toBe('shop/doomed: no such customer')
       expect(kit.counts.get('deadLettered')).toBe(1)
       fixed = true
       expect(await redriveRow(kit, events[0]?.id)).toMatchObject({ done: 1 })
-      await kit.until(() => isRelayed(kit, 'g 1'))
+      await kit.until(() => isRelayed(kit, 'g 2'))
       await worker.stop()
-      expect(ran.slice(firstRun.length)).toEqual(['doomed g 1 true'])
+      expect(ran.slice(firstRun.length)).toEqual(['doomed g 1 true', 'doomed g 2 false', 'flaky g 2'])
     },
   )
 
@@ -395,11 +395,6 @@ describe('a worker that polls the outbox table', () => {
       'an `idleSeconds` above one hour',
       { idleSeconds: 3601 },
       'idleSeconds must be a whole number of seconds from 1 to 3600.',
-    ],
-    [
-      'a handler with `onDeadLetter: "hold"`, which needs a FIFO queue',
-      { handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] },
-      'needs a FIFO queue',
     ],
     ['a `leaseSeconds` of 0', { leaseSeconds: 0 }, 'leaseSeconds'],
   ])('rejects %s', async (_, options, message) => {

@@ -1,0 +1,173 @@
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../src/consumer/index.ts'
+import { discard, forget, redrive } from '../../../src/ops/index.ts'
+import { createClaimer } from '../../../src/worker/index.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { asks, precededBy, readsIndex } from '../../support/faults/wire.ts'
+import { openHeldPrices } from '../../support/setups/held-prices.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
+import { upTo } from '../../support/up-to.ts'
+
+const SOON = 15_000
+const fail = (): Promise<never> => Promise.reject(permanentError('no'))
+
+describe.each(['worker', 'claimer'] as const)('a dead letter of a %s', (runner) => {
+  it.each([{}, { onDeadLetter: 'hold' }] as const)(
+    'holds only its own group until a redrive, with %j',
+    async (more) => {
+      const shop = await openHeldPrices({ runner, ...more })
+      await shop.add('p4', 'q1', 'q2')
+      await shop.pass(11 * MINUTE)
+      expect(shop.saved).toEqual(['p1', 'q1', 'q2'])
+      expect(['p2', 'p3', 'p4'].map((price) => shop.row(price)?.['expires'])).toEqual([undefined, undefined, undefined])
+      expect(shop.logs).toContainEqual({
+        message: 'the group is held behind a dead letter; redrive or discard it',
+        eventId: shop.idOf('p3'),
+        hint: expect.stringContaining("'continue'"),
+      })
+
+      shop.broken.clear()
+      expect(await shop.answered(redrive(shop.system, shop.select('p2')))).toMatchObject({ done: 1, kept: 0 })
+      await shop.drain(SOON)
+      expect(shop.saved.slice(3)).toEqual(['p2', 'p3', 'p4'])
+    },
+  )
+
+  it('holds its group again if the redrive fails', async () => {
+    const shop = await openHeldPrices({ runner })
+    await shop.answered(redrive(shop.system, shop.select('p2')))
+    await shop.pass(6 * MINUTE)
+    expect([shop.isDead('p2'), shop.saved]).toEqual([true, ['p1']])
+  })
+
+  it('releases its group when it is discarded', async () => {
+    const shop = await openHeldPrices({ runner })
+    await shop.answered(discard(shop.system, { ...shop.select('p2'), reason: 'wrong' }))
+    await shop.drain(SOON)
+    expect(shop.saved).toEqual(['p1', 'p3'])
+  })
+
+  it('releases its group when it is forgotten', async () => {
+    const shop = await openHeldPrices({ runner })
+    await shop.answered(forget(shop.system, { id: shop.idOf('p2') }, { by: 'ann' }))
+    await shop.drain(SOON)
+    expect(shop.saved).toEqual(['p1', 'p3'])
+  })
+
+  it("holds nothing with 'continue', and its redrive then needs `outOfOrder`", async () => {
+    const shop = await openHeldPrices({ runner, onDeadLetter: 'continue' })
+    expect(shop.saved).toEqual(['p1', 'p3'])
+    shop.broken.clear()
+    expect(await shop.answered(redrive(shop.system, shop.select('p2')))).toMatchObject({ done: 0, kept: 1 })
+    await shop.answered(redrive(shop.system, { ...shop.select('p2'), outOfOrder: true }))
+    await shop.drain(SOON)
+    expect(shop.saved).toEqual(['p1', 'p3', 'p2'])
+  })
+})
+
+describe('a group stays held', () => {
+  it('if the next event is forgotten or malformed', async () => {
+    for (const spoil of ['forgotten', 'malformed']) {
+      const shop = await openHeldPrices()
+      await shop.add('p4')
+      if (spoil === 'malformed') shop.rows.put({ ...shop.row('p3'), type: { N: '1' } })
+      else await shop.answered(forget(shop.system, { id: shop.idOf('p3') }, { by: 'ann', undelivered: true }))
+      await shop.pass(11 * MINUTE)
+      expect(shop.saved).toEqual(['p1'])
+
+      await shop.answered(discard(shop.system, { ...shop.select('p2'), reason: 'wrong' }))
+      await shop.drain(MINUTE)
+      expect(shop.saved).toEqual(['p1', 'p4'])
+    }
+  })
+
+  it.each([
+    ['consecutive numbers', (n: number) => n],
+    ['gaps in its numbers', (n: number) => 100 * n],
+  ])('for a new worker that sees only the last row of a long group with %s', async (_, sequenceOf) => {
+    const kit = openWiredWorkers()
+    for (const n of upTo(60)) await kit.write({ group: 'g', sequence: sequenceOf(n), data: `g${n}` })
+    // The first 25 rows are one chunk.
+    const handler = kit.handler('h', ({ data }) => data === 'g25' && fail())
+    const first = kit.start([handler])
+    await kit.until(() => kit.isDead('g25'))
+    first.kill()
+
+    kit.wire.always(readsIndex, async (send) => {
+      const page = (await send()) as { Items: { sk: { S: string } }[] }
+      return { ...page, Items: page.Items.filter(({ sk }) => sk.S === kit.row('g60')?.['sk']?.S) }
+    })
+    const second = kit.start([handler])
+    await kit.pass(6 * MINUTE)
+    await second.stop()
+    expect(kit.runs).toEqual(upTo(25).map((n) => `h g${n}`))
+  })
+
+  it('for a worker that read it before another one stored the dead letter', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+    kit.wire.once(
+      asks('BatchGetItem', 'shop/h'),
+      precededBy(() => kit.clock.sleep(500)),
+    )
+    const workers = [kit.start([kit.handler('h', fail)]), kit.start([kit.handler('h', fail)])]
+    await kit.pass(MINUTE)
+    for (const { stop } of workers) await stop()
+    expect(kit.runs).toEqual(['h g1'])
+  })
+})
+
+it.each([
+  [{ mail: true, ship: false }, false],
+  [{ mail: false, ship: true }, true],
+  [{ mail: true, ship: true }, true],
+])("with 'continue' only for `mail`, and the failures %j, a group is held: %s", async (fails, isHeld) => {
+  const kit = openWiredWorkers()
+  await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+  const worker = kit.start([
+    kit.handler('ship', ({ data }) => fails.ship && data === 'g1' && fail()),
+    kit.handler('mail', ({ data }) => fails.mail && data === 'g1' && fail(), { onDeadLetter: 'continue' }),
+  ])
+  await kit.pass(MINUTE)
+  await worker.stop()
+  expect(kit.runs).toEqual(['ship g1', 'mail g1', ...(isHeld ? [] : ['ship g2', 'mail g2'])])
+  expect(kit.row('g1')?.['failure']?.S).toMatch(isHeld ? /^shop\/ship/ : /^shop\/mail/)
+})
+
+it("a redrive releases a group whose handler now says 'continue'", async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+  for (const options of [{}, { onDeadLetter: 'continue' }] as const) {
+    const worker = kit.start([kit.handler('h', ({ data }) => data === 'g1' && fail(), options)])
+    await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true } }))
+    await kit.pass(SOON)
+    await worker.stop()
+  }
+  expect(kit.runs).toEqual(['h g1', 'h g1', 'h g2'])
+})
+
+it('an event that reaches no handler holds nothing', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(
+    ...['unknown', 'order.placed', 'order.placed'].map((type, n) => ({ group: 'g', type, data: `g${n}` })),
+  )
+  kit.rows.put({ ...kit.row('g1'), body: { S: 'not JSON' } })
+  const worker = kit.start([kit.handler('h')])
+  await kit.drain()
+  await worker.stop()
+  expect([kit.isDead('g0'), kit.runs]).toEqual([true, ['h g2']])
+})
+
+it('a group goes on within five minutes if `discard` cannot wake it', async () => {
+  const shop = await openHeldPrices()
+  const postponed = shop.row('p3') ?? {}
+  await discard(shop.system, { ...shop.select('p2'), reason: 'wrong' })
+  shop.rows.put(postponed)
+  await shop.drain(5 * MINUTE)
+  expect(shop.saved).toEqual(['p1', 'p3'])
+})
+
+it('`createClaimer` refuses a wrong `onDeadLetter`', () => {
+  const options = { ...openWiredWorkers().shared, consumer: 'c', handler: 'h', onDeadLetter: 'skip' as 'hold' }
+  expect(() => createClaimer(options)).toThrow('onDeadLetter must be "continue" or "hold".')
+})
