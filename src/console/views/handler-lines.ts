@@ -4,7 +4,7 @@ import type { PauseState } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
-import { HOW_TO_RELEASE, holdText } from '../../ops/stored-messages/held-groups.ts'
+import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../ops/stored-messages/held-groups.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
 import { type PausedEvents, pausedText } from './paused-text.ts'
@@ -36,6 +36,11 @@ type Entry = Counts &
   }
 
 const NAMED_HOLDS = 5
+
+/** The details of a line about held groups. */
+export function holdDetails(holds: Status['holds']): readonly string[] {
+  return holds.length === 0 ? [] : [...holds.slice(0, NAMED_HOLDS).map(holdText), HOW_TO_RELEASE]
+}
 
 export function handlerLines(status: Status): readonly RankedLine[] {
   const entries = status.handlers.flatMap((handler) => entriesOf(handler, status.pauses))
@@ -82,7 +87,7 @@ function lettersEntry(handler: HandlerStatus): Entry {
 function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): RankedLine {
   const withLetters = entries.filter(({ part }) => part !== 'retries')
   const withRetries = entries.filter(({ part }) => part !== 'letters')
-  const held = holds.filter(({ handler }) => withLetters.some(({ name }) => name === handler))
+  const held = holds.filter((hold) => !isOfWorker(hold) && withLetters.some(({ name }) => name === hold.handler))
   const selfPauses = pauses.filter((pause) => isSelfPause(pause, withRetries))
 
   const isDead = entries.some((entry) => countLetters(entry) > 0)
@@ -102,8 +107,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): Ra
     details: [
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText([entry])}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
-      ...held.slice(0, NAMED_HOLDS).map(holdText),
-      ...(held.length > 0 ? [HOW_TO_RELEASE] : []),
+      ...holdDetails(held),
     ],
     next: { screen: isDead ? '/dead-letters' : '/retries' },
     ...earliest([...entries, ...held]),

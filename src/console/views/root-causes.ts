@@ -3,10 +3,11 @@ import { type Concern, type InternalConcern, textWithLog } from '../../ops/notic
 import { WORST_FIRST } from '../../ops/status/severity.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
 import { messagesIn } from '../../ops/status/status-facts.ts'
+import { isOfWorker } from '../../ops/stored-messages/held-groups.ts'
 import { type ConsumerResources, selectsHandler } from '../../ops/system.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { earliest, type RankedLine, type RootCause } from './banner-line.ts'
-import { handlerLines } from './handler-lines.ts'
+import { handlerLines, holdDetails } from './handler-lines.ts'
 import type { PausedEvents } from './paused-text.ts'
 
 /*
@@ -63,9 +64,14 @@ export function findRootCauses(status: Status, consumers: readonly ConsumerResou
     unreported.filter((one) => one.cause === cause).map(({ concern }) => concern.text)
 
   const rootsByKind = Map.groupBy(roots, ({ kind, about }): Kind => (about === 'verifier' ? about : kind))
+  // A worker's dead letters are dead rows, so its held groups stand in their line.
+  const detailsOf = (kind: Kind, concerns: readonly Concern[]): readonly string[] => [
+    ...concerns.flatMap(symptomsOf),
+    ...(kind === 'dead' ? holdDetails(status.holds.filter(isOfWorker)) : []),
+  ]
   const lines = [
     ...ofHandlers.map((line) => ({ ...line, details: [...line.details, ...symptomsOf(line)] })),
-    ...Array.from(rootsByKind, ([kind, concerns]) => kindLine(kind, concerns, concerns.flatMap(symptomsOf))),
+    ...Array.from(rootsByKind, ([kind, concerns]) => kindLine(kind, concerns, detailsOf(kind, concerns))),
     ...lateVerifierLines(status),
   ]
   return lines.sort(bySeverity).map(({ rank: _, events: __, delays: ___, ...rootCause }) => rootCause)

@@ -4,14 +4,16 @@ import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { holdText, releaseOf } from '../stored-messages/held-groups.ts'
 import { type DeadLetter, heldGroups, storedLetter } from '../stored-messages/stored-letters.ts'
+import { readWorkerHolds } from '../stored-messages/worker-holds.ts'
 import { type CheckedSystem, consumerPart } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import type { EventNote } from './event-notes.ts'
+import { findFirstInLine } from './waits-behind.ts'
 
 /** Describes each hold that the event is in, and what releases it. `deployed` has the handlers that are known to exist. */
 export async function readHoldNotes(
   system: CheckedSystem,
-  { ledgerEntries }: FoundEvent,
+  { ledgerEntries, row: own }: FoundEvent,
   deployed: readonly string[],
   unchecked: SkippedChecks,
 ): Promise<readonly EventNote[]> {
@@ -19,7 +21,9 @@ export async function readHoldNotes(
   const oneForEachHold = new Map(held.map((entry) => [`${entry.ledger.tableName} ${entry.row?.hold}`, entry]))
 
   const members = await Promise.all(Array.from(oneForEachHold.values(), (one) => readMembers(system, one, unchecked)))
-  return members.flatMap(heldGroups).map((hold) => ({ text: `${holdText(hold)}. ${releaseOf(hold, deployed).text}.` }))
+  const first = own?.summary.state === 'worker' ? await findFirstInLine(system, own.summary) : own?.summary
+  const holds = [...members.flatMap(heldGroups), ...(await readWorkerHolds(system, first === undefined ? [] : [first]))]
+  return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseOf(hold, deployed).text}.` }))
 }
 
 async function readMembers(

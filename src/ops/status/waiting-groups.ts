@@ -19,13 +19,13 @@ export function earliestStart(rows: readonly IndexedRow[]): number {
   return [...firsts.values()].reduce((earliest, { due }) => Math.min(earliest, due), Number.POSITIVE_INFINITY)
 }
 
-/** Reports the waiting groups, unless one of the other concerns already names a pause or a retry as their reason. */
+/** Reports the waiting groups, unless one of the other concerns already names a pause, a retry or a hold as their reason. */
 export function waitingGroupConcerns(
   groups: readonly WaitingGroups[],
   others: readonly InternalConcern[],
   now: number,
 ): InternalConcern[] {
-  if (others.some(({ kind }) => kind === 'paused' || kind === 'retrying')) return []
+  if (others.some(({ kind }) => kind === 'paused' || kind === 'retrying' || kind === 'held')) return []
   return groups.map(({ source, waitedMs }) => ({
     kind: 'retrying',
     text: `an event for the workers of ${shellQuote(source)} has waited ${formatDuration(waitedMs)} for an earlier event of its group, which is running or postponed`,

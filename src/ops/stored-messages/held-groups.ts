@@ -14,9 +14,21 @@ export type HeldGroup = Pick<PartialEventNames, 'source' | 'group'> &
   Pick<DeadItem, 'id' | 'handler' | 'state' | 'since'> & {
     /** How many events are waiting behind the dead letter. An event that waits for several handlers counts once. */
     readonly parked: number
-    /** The handlers for which events are waiting, sorted by name. */
+    /** The handlers for which events are waiting, sorted by name. `worker` stands for all handlers of a worker. */
     readonly handlers: readonly string[]
   }
+
+/** A worker's handlers share one outbox row for each event, so they all wait in a held group. */
+export const WHOLE_WORKER = 'worker'
+
+export function isOfWorker({ handlers }: HeldGroup): boolean {
+  return handlers.includes(WHOLE_WORKER)
+}
+
+/** The handlers that wait, in words for a list. */
+export function waitingHandlers(hold: HeldGroup): readonly string[] {
+  return isOfWorker(hold) ? ['all handlers of the worker'] : hold.handlers
+}
 
 /** Summarizes a hold. `members` are all its events, and `head` is the first of them. */
 export function summarizeHold(head: DeadItem, members: readonly { readonly item: DeadItem }[]): HeldGroup {
@@ -36,7 +48,7 @@ export function summarizeHold(head: DeadItem, members: readonly { readonly item:
 export function holdText(hold: HeldGroup): string {
   const parked = pluralize(hold.parked, 'parked event')
   const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellQuote(hold.id)}`
-  const who = hold.handlers.length === 0 ? '' : `, for ${new Intl.ListFormat('en').format(hold.handlers)}`
+  const who = hold.handlers.length === 0 ? '' : `, for ${new Intl.ListFormat('en').format(waitingHandlers(hold))}`
   return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}${who}`
 }
 
@@ -49,7 +61,7 @@ type Release = { readonly text: string; readonly command: string }
 /** `deployed` has the names of all handlers that are known to exist. */
 export function releaseOf(hold: HeldGroup, deployed: readonly string[]): Release {
   const removed = [hold.handler, ...hold.handlers].find((name) => wasRemoved(name, deployed))
-  if (removed !== undefined)
+  if (removed !== undefined && !isOfWorker(hold))
     return {
       text: `${removed} is no longer deployed, so its events block the group. If you have renamed it, redrive them with --as. Otherwise, discard them`,
       command: commandLine('discard', [], { handler: removed, retrying: true, parked: true, reason: 'removed' }),

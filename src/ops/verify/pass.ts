@@ -1,7 +1,8 @@
 import { chunksOf } from '../../base/chunks.ts'
-import { keyOf, type RowImage } from '../../table/read-row.ts'
+import { isHolding, keyOf, type RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
 import type { ProgressOptions } from '../progress.ts'
+import { countHeldRows } from '../store/dynamo-held-rows.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -112,6 +113,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
     if (signal?.aborted) return
     const count = await checkRows(images)
     if (count === undefined) return
+    await noteWorkerHolds(system, images, pass.tally)
     pass.after = keyOf(images.at(-1))
     await endStep(images.length, count(pass.tally, pass.lane))
     await onRows?.(images)
@@ -119,6 +121,16 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
 
   noteUnchecked()
   pass.whole = true
+}
+
+const WORKER_HOLDS = 'a dead letter of a worker holds its group. `dead-letters --handler worker` lists such groups'
+
+/** The events in such a group are not lost, but they do not run either. */
+async function noteWorkerHolds(system: CheckedSystem, images: readonly RowImage[], tally: VerifyTally): Promise<void> {
+  for (const key of images.filter(isHolding).map(keyOf)) {
+    if (tally.notes.includes(WORKER_HOLDS)) return
+    if (key !== undefined && (await countHeldRows(system, key)) !== undefined) addNote(tally, WORKER_HOLDS)
+  }
 }
 
 async function* stepsOf(system: CheckedSystem, after: RowKey | undefined): AsyncGenerator<readonly RowImage[]> {

@@ -6,7 +6,7 @@ import { failureKind } from '../../../ops/failure-kind.ts'
 import { pluralize } from '../../../ops/format.ts'
 import { stateNameInListing } from '../../../ops/state-names.ts'
 import type { DeadItem } from '../../../ops/stored-messages/dead-item.ts'
-import { HOW_TO_RELEASE } from '../../../ops/stored-messages/held-groups.ts'
+import { HOW_TO_RELEASE, waitingHandlers } from '../../../ops/stored-messages/held-groups.ts'
 import { useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import {
@@ -78,7 +78,7 @@ function DeadLetters() {
               Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
               'Held by': ({ handler }) => <Name text={handler} />,
               Parked: ({ parked }) => pluralize(parked, 'event'),
-              'Handlers that wait': ({ handlers }) => <Name text={handlers.join(', ')} />,
+              'Handlers that wait': (hold) => <Name text={waitingHandlers(hold).join(', ')} />,
               Since: ({ since }) => <Time at={since} />,
             }}
           />
