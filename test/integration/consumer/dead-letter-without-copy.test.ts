@@ -40,7 +40,7 @@ describe('when sending a dead letter to the DLQ fails', () => {
     await shop.run(MINUTE)
     expect(JSON.stringify((await readStatus(shop.system)).concerns)).toContain('dead letter')
     shop.fix()
-    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })
     await shop.run()
     expect(shop.done.at(-1)).toEqual('pay 1')
     expect(await shop.listed()).toEqual([])
