@@ -48,20 +48,29 @@ function unitOf(construct: IConstruct, common: Stack | undefined): IConstruct | 
   if (!Stack.isStack(construct) && !CfnElement.isCfnElement(construct)) return undefined
 
   let stack: Stack | undefined = Stack.of(construct)
-  if (stack === common) return Stack.isStack(construct) ? undefined : construct
+  if (stack === common) return Stack.isStack(construct) ? undefined : (nestedStackOf(construct) ?? construct)
   while (stack !== undefined && stack.nestedStackParent !== common) stack = stack.nestedStackParent
   return stack
 }
 
+/** Returns the nested stack that this element of its parent deploys, if any. */
+function nestedStackOf(element: CfnElement): IConstruct | undefined {
+  if (!CfnResource.isCfnResource(element) || element.cfnResourceType !== 'AWS::CloudFormation::Stack') return undefined
+  return element.stack.node.findAll().find((one) => Stack.isStack(one) && one.nestedStackResource === element)
+}
+
 /** Returns the constructs that a unit refers to, or was told to wait for. */
 function targetsOf(unit: IConstruct): readonly IConstruct[] {
-  const parts = unit.node.findAll()
+  // A nested stack's parameters and dependencies are in its resource, which is not one of its children.
+  const inParent = Stack.isStack(unit) && unit.nestedStackResource ? [unit.nestedStackResource] : []
+  const parts = [...unit.node.findAll(), ...inParent]
   const finder = new ReferenceFinder()
   for (const part of parts) finder.search(part)
 
   const declared = [...unit.node.scopes, ...parts].flatMap((one) => [
     ...one.node.dependencies,
     ...(Stack.isStack(one) && parts.includes(one) ? one.dependencies : []),
+    ...(CfnResource.isCfnResource(one) ? one.obtainDependencies() : []),
   ])
   return [...finder.targets, ...[...new Set(declared)].flatMap(({ node }) => node.findAll())]
 }
@@ -75,24 +84,27 @@ class ReferenceFinder extends DefaultTokenResolver {
   }
 
   search(part: IConstruct): void {
-    try {
-      const values = valuesOf(part)
-      if (values.length > 0) Tokenization.resolve(values, { scope: part, resolver: this, preparing: true })
-    } catch {
-      // A lazy value may need an aspect that has not run yet. If it is really broken, the CDK reports that.
-    }
+    if (CfnElement.isCfnElement(part))
+      ignoreErrors(() => Tokenization.resolve(valuesOf(part), { scope: part, resolver: this, preparing: true }))
   }
 
-  override resolveToken(token: IResolvable, context: IResolveContext, postProcessor: IPostProcessor): unknown {
-    if (Reference.isReference(token)) {
-      this.targets.add(token.target)
-      return 'reference'
-    }
-
+  /** Always returns a string. For an intrinsic that gives a list, `toJsonString` would add a resource to the stack. */
+  override resolveToken(token: IResolvable, context: IResolveContext, postProcessor: IPostProcessor): string {
+    if (Reference.isReference(token)) this.targets.add(token.target)
     // Resolving a policy document would freeze its statements.
-    if ('addStatements' in token)
-      return context.resolve(statementsOf(token as PolicyDocument).map((one) => one.toStatementJson()))
-    return super.resolveToken(standInFor(token), context, postProcessor)
+    else if ('addStatements' in token)
+      ignoreErrors(() => context.resolve(statementsOf(token as PolicyDocument).map((one) => one.toStatementJson())))
+    else ignoreErrors(() => super.resolveToken(standInFor(token), context, postProcessor))
+    return 'token'
+  }
+}
+
+/** A lazy value may need an aspect that has not run yet. If it is really broken, the CDK reports that. */
+function ignoreErrors(resolve: () => unknown): void {
+  try {
+    resolve()
+  } catch {
+    // The search continues with the next value.
   }
 }
 

@@ -1,16 +1,11 @@
-import { Aspects, CfnResource, Duration, Lazy, NestedStack, Stack, Stage } from 'aws-cdk-lib'
+import { Aspects, CfnResource, Duration, Fn, Lazy, NestedStack, Stack, Stage } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Vpc } from 'aws-cdk-lib/aws-ec2'
 import { PolicyStatement, Role } from 'aws-cdk-lib/aws-iam'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
-import {
-  OutboxConsumer,
-  SqsDestination,
-  TransactionalOutbox,
-  type TransactionalOutboxProps,
-} from '../../../cdk/index.ts'
+import { OutboxConsumer, SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
 import { createApp, resourceOf, someFunction, textOf } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }
@@ -99,6 +94,33 @@ describe.each(['strong', 'weak'])("the verifier's grants, with %s references bet
     ],
     ['may send to its queue', (shop, mail) => new Queue(mail, 'Own').grantSendMessages(someFunction(shop)), 'Shop'],
     [
+      'names its queue in an override',
+      (shop, mail) =>
+        new CfnResource(shop, 'Thing', { type: 'Custom::Thing' }).addPropertyOverride(
+          'Queue',
+          new Queue(mail, 'Own').queueUrl,
+        ),
+      'Shop',
+    ],
+    [
+      'names its queue behind a value that a later aspect provides',
+      (shop, mail) => {
+        let late: string | undefined
+        const produce = (): string => {
+          if (late === undefined) throw new Error('too early')
+          return late
+        }
+        const properties = { Late: Lazy.string({ produce }), Queue: new Queue(mail, 'Own').queueUrl }
+        const thing = new CfnResource(shop, 'Thing', { type: 'Custom::Thing', properties })
+        Aspects.of(thing).add({
+          visit: () => {
+            late = 'late'
+          },
+        })
+      },
+      'Shop',
+    ],
+    [
       'depends on it through a third stack',
       (shop, mail) => {
         const environment = { QUEUE: new Queue(mail, 'Own').queueUrl }
@@ -113,6 +135,29 @@ describe.each(['strong', 'weak'])("the verifier's grants, with %s references bet
     tie(shop, mail)
     expect(grantsFor('Send', [shop, mail])).toEqual([expected])
   })
+})
+
+it.each<[string, (shop: NestedStack, mail: NestedStack) => unknown, string]>([
+  ['does not depend on it', () => {}, 'Mail'],
+  ['is told to wait for it', (shop, mail) => shop.addDependency(mail), 'Shop'],
+  ['gets its queue as a parameter', (shop, mail) => shop.setParameter('Url', new Queue(mail, 'Own').queueUrl), 'Shop'],
+])("a grant forms no cycle with a consumer's nested stack if the outbox's nested stack %s", (_, tie, expected) => {
+  const parent = new Stack(createApp(), 'Parent', { env })
+  const [shop, mail] = [new NestedStack(parent, 'Shop'), new NestedStack(parent, 'Mail')]
+  new TransactionalOutbox(shop, 'Outbox').addConsumer('Send', { handler: someFunction(mail) })
+  tie(shop, mail)
+
+  // This throws if the parent's resources form a cycle.
+  Template.fromStack(parent)
+  expect(grantsFor('Send', [shop, mail])).toEqual([expected])
+})
+
+it('looking for cycles adds no resource for a list in a JSON string', () => {
+  const app = createApp()
+  const [shop, mail] = [new Stack(app, 'Shop', { env }), new Stack(app, 'Mail', { env })]
+  new TransactionalOutbox(shop, 'Outbox').addConsumer('Send', { handler: someFunction(mail) })
+  someFunction(shop, 'Own').addEnvironment('PARTS', shop.toJsonString({ parts: Fn.split('/', shop.stackId) }))
+  Template.fromStack(shop).resourceCountIs('Custom::AWSCDKCfnJsonStringify', 1)
 })
 
 it('looking for cycles leaves lazy values and policy statements open to later aspects', () => {
