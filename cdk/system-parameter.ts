@@ -5,7 +5,7 @@ import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../s
 import { describeLargeParameter } from '../src/deployment/deployed-sizes.ts'
 import { topLevelStack } from './stacks.ts'
 
-type Content = OutboxParameter | (Omit<ConsumerParameter, 'verifiable'> & { readonly verifiable: IResolvable })
+type Content = OutboxParameter | (Omit<ConsumerParameter, 'verifierStacks'> & { readonly verifierStacks: IResolvable })
 
 /**
  * Writes the names of a construct's tables, queues and functions to the SSM parameter `/dynamodb-outbox/<stack>/<path

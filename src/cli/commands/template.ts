@@ -56,7 +56,7 @@ export function templateCommand(io: Io): Command {
   return createCommand<Options>(
     about,
     io,
-    async ({ out, routes: routesFiles, edit, keep, verify: wanted, ownFunctions = false, yes, json }, sources) => {
+    async ({ out, routes: routesFiles, edit, keep, verify, ownFunctions = false, yes, json }, sources) => {
       const path = join(out, 'template.json')
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
@@ -65,8 +65,6 @@ export function templateCommand(io: Io): Command {
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
       const routes = templateRoutes(consumers, written)
-      // Without files and routes, the template has its default consumer.
-      const verify = wanted ?? (consumers.length > 0 || written.routes.length === 0)
 
       const { stack: generated, archives } = await render(consumers, written, { verify, ownFunctions })
       const stack = edit === undefined ? generated : await runEdit(edit, generated, io)
@@ -164,16 +162,20 @@ function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string
   return hash.digest('hex').slice(0, 16)
 }
 
+/** This part of the outbox's SSM parameter is all that differs between the default and `verify: true`. */
+const BY_DEFAULT = String.raw`,\"verifiesByDefault\":true`
+
 /** Builds the template, and the package's zip files keyed by file name. The user builds those of the consumers. */
 async function render(
   consumers: readonly TemplateConsumer[],
   written: CheckedRoutes,
-  { verify, ownFunctions }: Required<Pick<Options, 'verify' | 'ownFunctions'>>,
+  { verify: wanted, ownFunctions }: { readonly verify: boolean | undefined; readonly ownFunctions: boolean },
 ): Promise<{ stack: Template; archives: Record<string, Uint8Array> }> {
+  // Without files and routes, the template has its default consumer.
+  const verify = wanted ?? (consumers.length > 0 || written.routes.length === 0)
   const folder = builtFolder()
-  const whole: Template = JSON.parse(
-    await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8'),
-  )
+  const text = await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8')
+  const whole: Template = JSON.parse(wanted ? text.replace(BY_DEFAULT, '') : text)
   const built = ownFunctions ? withoutFunction(whole) : whole
 
   const codeOf = (name: string) => zipFunction(join(folder, name))

@@ -5,7 +5,7 @@ import { Vpc } from 'aws-cdk-lib/aws-ec2'
 import { PolicyStatement, Role } from 'aws-cdk-lib/aws-iam'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
-import { OutboxConsumer, SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
+import { SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
 import { createApp, resourceOf, someFunction, textOf } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }
@@ -183,21 +183,21 @@ it('looking for cycles leaves lazy values and policy statements open to later as
   expect(JSON.stringify(template.toJSON())).toContain('sqs:*:*:late')
 })
 
-it("a consumer's parameter says whether a verifier may read its ledger, also in another stage or app", () => {
+it("a consumer's parameter names the other stacks whose verifiers may read its ledger", () => {
   const app = createApp()
   const shop = new Stack(app, 'Shop', { env })
   const far = new Stack(new Stage(app, 'Other'), 'Far', { env })
   const outbox = new TransactionalOutbox(shop, 'Outbox')
   outbox.addConsumer('Near', { handler: someFunction(shop) })
   outbox.addConsumer('Staged', { handler: someFunction(far, 'Staged') })
-  const granted = new OutboxConsumer(far, 'Granted', { handler: someFunction(far) })
-  granted.grantVerify(Role.fromRoleName(far, 'Verifier', 'verifier'))
+  const mail = new Stack(app, 'Mail', { env })
+  outbox.addConsumer('Granted', { handler: someFunction(mail) })
   outbox.addRoute({ to: new SqsDestination(new Queue(shop, 'Own')) })
 
   const storedBy = (stack: Stack, id: string): string =>
     textOf(resourceOf(Template.fromStack(stack), 'AWS::SSM::Parameter', `${id}Parameter`).Properties['Value'])
   expect(storedBy(shop, 'Outbox')).toContain('"verifiesByDefault":true')
-  expect(storedBy(shop, 'Near')).toContain('"verifiable":true')
-  expect(storedBy(far, 'Granted')).toContain('"verifiable":true')
-  expect(storedBy(far, 'Staged')).not.toContain('verifiable')
+  expect(storedBy(mail, 'Granted')).toContain('"verifierStacks":["Shop"]')
+  expect(storedBy(shop, 'Near')).not.toContain('verifierStacks')
+  expect(storedBy(far, 'Staged')).not.toContain('verifierStacks')
 })

@@ -37,8 +37,7 @@ afterEach(() => vi.restoreAllMocks())
 describe('TransactionalOutbox with `verify: true`', () => {
   it('adds a scheduled `verify` function and four alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
-    // The consumer's parameter only says that it has the grant.
-    expect(JSON.parse(JSON.stringify(after).replace(',\\"verifiable\\":true', ''))).toMatchObject(before)
+    expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
@@ -162,7 +161,10 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     vi.spyOn(ssm, 'send').mockImplementation(async ({ input }) => {
       authorize('ssm:GetParametersByPath', input)
       return {
-        Parameters: parameters.map((one, n) => ({ Name: `/dynamodb-outbox/Stack/${n}`, Value: JSON.stringify(one) })),
+        Parameters: parameters.map((one, n) => ({
+          Name: `/dynamodb-outbox/${'stack' in one ? one.stack : 'Stack'}/${n}`,
+          Value: JSON.stringify(one),
+        })),
       }
     })
     const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
@@ -227,13 +229,16 @@ describe('the scheduled Lambda function that runs `verify`', () => {
   })
 
   it.each([
-    { outbox: { verifiesByDefault: true }, consumer: {}, metric: '0' },
-    { outbox: { verifiesByDefault: true }, consumer: { verifiable: true }, metric: '1' },
-    { outbox: {}, consumer: {}, metric: '1' },
-  ])('counts a denied ledger only if someone has asked for its check: %j', async ({ outbox, consumer, metric }) => {
+    { byDefault: true, stack: 'Stack', metric: '1' },
+    { byDefault: true, stack: 'Other', metric: '0' },
+    { byDefault: true, stack: 'Other', verifierStacks: ['Third', 'Stack'], metric: '1' },
+    { byDefault: true, stack: 'Other', verifierStacks: ['Third'], metric: '0' },
+    { byDefault: false, stack: 'Other', metric: '1' },
+  ])('counts a denied ledger only if someone has asked this verifier to check it: %j', async (plan) => {
+    const { byDefault, stack, verifierStacks, metric } = plan
     const { world, parameters, invoke } = await openFunction()
-    Object.assign(parameters[0] ?? {}, outbox)
-    Object.assign(parameters[1] ?? {}, consumer, { ledgerTable: 'in-another-app' })
+    Object.assign(parameters[0] ?? {}, byDefault && { verifiesByDefault: true })
+    Object.assign(parameters[1] ?? {}, { stack, verifierStacks, ledgerTable: 'in-another-app' })
     expect(await invoke()).toBe(metric)
     expect(JSON.stringify((await world.status()).concerns)).toContain('in-another-app')
   })
@@ -241,6 +246,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
   it('still finds the losses of a consumer that it may read, although its parameter does not say so', async () => {
     const { world, parameters, invoke } = await openFunction()
     Object.assign(parameters[0] ?? {}, { verifiesByDefault: true })
+    Object.assign(parameters[1] ?? {}, { stack: 'Other' })
     await world.lose({ key: 'lost' })
     world.skip(LATER)
     expect(await invoke()).toBe('1')
@@ -256,7 +262,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
         new DeleteItemCommand({ TableName, Key: { ...(pk && { pk }), ...(sk && { sk }) } }),
       )
     Object.assign(parameters[0] ?? {}, { queues: [world.queue.url, idleQueue] })
-    Object.assign(parameters[1] ?? {}, { queueUrl: idleQueue, verifiable: true })
+    Object.assign(parameters[1] ?? {}, { queueUrl: idleQueue })
     parameters.splice(state === 'does not exist' ? 1 : 2)
     world.skip(LATER)
     expect(await invoke()).toBe('0')
