@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { on } from '../../../src/consumer/index.ts'
+import { on, permanentError } from '../../../src/consumer/index.ts'
 import { pause } from '../../../src/ops/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -90,6 +90,29 @@ it('the crashed events of a paused handler stop no worker', async () => {
   }
   await site.pass(FEW_POLLS_MS)
   expect(site.longestWait(healthy)).toBeLessThanOrEqual(FEW_POLLS_MS)
+})
+
+it('beside many held groups, new events start within one idle poll', SLOW, async () => {
+  const groups = 100 * VOLUME
+  const site: WorkerSite = openWorkerSite({
+    seed,
+    handlers: () => [
+      on('t', 'h', async (event) => {
+        site.noteStart(event)
+        if (event.data === 'bad') throw permanentError('no')
+      }),
+    ],
+  })
+  for (const n of upTo(2 * groups)) site.write(`g${n % groups}-`, { data: 'bad' })
+  await site.pass(4.5 * MINUTE)
+  // The worker revisits all held groups after five minutes.
+  const others: string[] = []
+  for (const n of upTo(20)) {
+    others.push(site.write(`other${n}-`).name)
+    await site.pass(6000)
+  }
+  expect(site.longestWait(others)).toBeLessThanOrEqual(6000)
+  expect(site.startedAt.size).toBe(groups + others.length)
 })
 
 it('beside 150 busy groups, new events start within 45 seconds', async () => {

@@ -31,10 +31,11 @@ const plans = fc.record({
   /** The number of groups that have a long backlog of slow events. */
   backlogs: fc.constantFrom(0, 0, 0, 1, 2),
   daysUntilRedrive: fc.constantFrom(0, 31),
+  onDeadLetter: fc.constantFrom('hold', 'continue'),
 })
 
 it('workers keep handling events despite hanging handlers and long backlogs', { timeout: 600_000 }, () =>
-  holds(plans, 40, async ({ events, backlogs, daysUntilRedrive, ...options }) => {
+  holds(plans, 40, async ({ events, backlogs, daysUntilRedrive, onDeadLetter, ...options }) => {
     let isFixed = false
     const site = openSite({
       ...options,
@@ -51,7 +52,7 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
             if (event.data === 'hangs') return new Promise(() => {})
             throw permanentError(`${nameOf(event)} of ${SECRET}`)
           },
-          { maxAttempts: 2, backoff: { firstSeconds: 20 } },
+          { maxAttempts: 2, backoff: { firstSeconds: 20 }, onDeadLetter },
         ),
       ],
     })
@@ -61,10 +62,13 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
     const written = events.map(({ group, fate }) => ({ ...site.write(group, { data: fate }), fate }))
     const inShard = (prefix: string) =>
       written.filter(({ key }) => site.outbox.get(key.pk, key.sk)?.shard?.S?.startsWith(prefix))
+    const isHeld = (group: string | undefined): boolean =>
+      onDeadLetter === 'hold' && group !== undefined && inShard('d#').some((dead) => dead.group === group)
+    const ready = () => inShard('w#').filter(({ group }) => !isHeld(group))
     const settle = async (): Promise<void> => {
       const hung = written.filter(({ fate }) => fate === 'hangs').length
-      if (!(await site.until(() => inShard('w#').length === 0, (10 + 2 * hung) * MINUTE)))
-        violation(`stuck: ${inShard('w#').map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
+      if (!(await site.until(() => ready().length === 0, (10 + 2 * hung) * MINUTE)))
+        violation(`stuck: ${ready().map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
       await site.pass(5000)
     }
     await settle()
@@ -73,9 +77,9 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
     await site.restart(daysUntilRedrive * DAY)
     isFixed = true
     const dead = inShard('d#')
-    const before = effects.length
+    const before = onDeadLetter === 'hold' ? 0 : effects.length
     const { done } = await site.operate((system) =>
-      redrive(system, { outOfOrder: true, select: { all: true }, by: 'me' }),
+      redrive(system, { outOfOrder: onDeadLetter === 'continue', select: { all: true }, by: 'me' }),
     )
     await settle()
 
