@@ -51,7 +51,7 @@ it('a consumer stores no error message for an event that `forget` erased, even i
 })
 
 it('`forget` follows Query pagination, and erases every item of a group', async () => {
-  const shop = openWiredShop({ names: ['mail', 'pay'] })
+  const shop = openWiredShop({ names: ['mail', 'pay'], handler: { onDeadLetter: 'continue' } })
   await shop.order([1, 2, 3], 'g')
   shop.operator.always(asks('Query'), (_, { input }) => shop.fake.execute('Query', { ...input, Limit: 1 }))
   expect(await forget(shop.system, { source: 'shop', group: 'g' }, ANN)).toMatchObject({ entries: 6, messages: 6 })

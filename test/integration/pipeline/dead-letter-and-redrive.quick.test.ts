@@ -41,7 +41,7 @@ function startConsumer(source: string, maxAttempts: number) {
       runs.push({ event, at: aws.clock.now(), attempt, redriven })
       if (event.sequence === 1 && !state.fixed) throw new Error('the printer is out of paper')
     },
-    { maxAttempts },
+    { maxAttempts, onDeadLetter: 'continue' },
   )
   const works = on('step', 'works', ({ sequence = 0 }) => others.push(sequence))
   aws.startConsumer({ queue: queue(source), name: 'shop', logger: silent, handlers: [fails, works] })
