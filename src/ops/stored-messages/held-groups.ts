@@ -3,7 +3,7 @@ import { commandLine } from '../command-line.ts'
 import { groupText, pluralize, shellQuote } from '../format.ts'
 import type { DeadItem, PartialEventNames } from './dead-item.ts'
 
-/* Describes a held group, and what releases it. All commands, the console and the test kit use these words. */
+/* Describes a held group, and what releases it. All commands and the console use these words. */
 
 /** An ordered group that is held: one event became a dead letter, and the later events are parked behind it. */
 export type HeldGroup = Pick<PartialEventNames, 'source' | 'group'> &

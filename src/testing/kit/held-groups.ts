@@ -1,36 +1,87 @@
-import { eachDeadRow } from '../../ops/dead-letters/dead-rows.ts'
-import { findWorkerSources } from '../../ops/store/dynamo-outbox-rows.ts'
-import { type HeldGroup, HOW_TO_RELEASE, holdText } from '../../ops/stored-messages/held-groups.ts'
-import { heldGroups, readStoredLetters } from '../../ops/stored-messages/stored-letters.ts'
-import { readWorkerHolds } from '../../ops/stored-messages/worker-holds.ts'
-import { type CheckedSystem, checkSystem } from '../../ops/system.ts'
+import { GetItemCommand, paginateScan } from '@aws-sdk/client-dynamodb'
+import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
+import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
+import { listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
+import { OUTBOX_TABLE } from '../../table/definition.ts'
+import { isHolding, keyOf, type RowImage, textOf } from '../../table/read-row.ts'
+import { itemKey, type RowKey, type RowState, rowNames, rowState } from '../../table/row.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import type { QueueRegistry } from '../sqs/local-queue.ts'
 
 const NAMED_GROUPS = 5
+const HOW_TO_RELEASE =
+  "To release a held group, redrive or discard its dead letter with dynamodb-outbox/ops. If that handler only notifies, give it `onDeadLetter: 'continue'`"
+
+type Hold = {
+  /** The event that the others wait for, and the handler that has not finished it. */
+  readonly id: string
+  readonly handler: string
+  readonly names: { readonly source?: string; readonly group?: string } | undefined
+  /** How many events wait, and for which handlers. */
+  readonly parked: number
+  readonly waiting: readonly string[]
+}
 
 /**
  * Describes the groups with parked events. Those are in no queue, so `aws.idle()` does not wait for them. `ofConsumers`
  * is false if only workers can hold a group.
  */
 export async function describeHeldGroups(
-  { dynamo, sqs, outboxTable, ledgerTable, clock }: LocalAwsConnection,
+  connection: LocalAwsConnection,
   { ofConsumers = true } = {},
 ): Promise<readonly string[]> {
-  const system = checkSystem('idle', { dynamo, sqs, clock, outboxTable, consumers: [], ledgerTables: [ledgerTable] })
-  const { letters } = ofConsumers ? await readStoredLetters(system, { unchecked: new Set() }) : { letters: [] }
-  const holds = [...heldGroups(letters), ...(await heldInWorkers(system))].filter(({ parked }) => parked > 0)
+  const all = [...(ofConsumers ? await heldInConsumers(connection) : []), ...(await heldInWorkers(connection))]
+  const holds = all.filter(({ parked }) => parked > 0)
   if (holds.length === 0) return []
 
   const more = holds.length > NAMED_GROUPS ? [`${holds.length - NAMED_GROUPS} more groups are held`] : []
-  return [...holds.slice(0, NAMED_GROUPS).map(holdText), ...more, HOW_TO_RELEASE]
+  return [...holds.slice(0, NAMED_GROUPS).map(describeHold), ...more, HOW_TO_RELEASE]
 }
 
-async function heldInWorkers(system: CheckedSystem): Promise<readonly HeldGroup[]> {
-  const holds: HeldGroup[] = []
-  const { sources } = await findWorkerSources(system)
-  if (sources.length > 0)
-    await eachDeadRow(system, async (rows) => void holds.push(...(await readWorkerHolds(system, rows))))
+function describeHold({ id, handler, names, parked, waiting }: Hold): string {
+  const group = names?.group === undefined ? 'a group' : `group ${JSON.stringify(names.group)} of ${names.source}`
+  const events = parked === 1 ? '1 parked event' : `${parked} parked events`
+  return `${handler} holds ${group}: ${events} behind ${id}, for ${new Intl.ListFormat('en').format(waiting)}`
+}
+
+async function heldInConsumers({ dynamo, ledgerTable, clock }: LocalAwsConnection): Promise<readonly Hold[]> {
+  const held: OpenEntry[] = []
+  for await (const entry of listOpen({ client: dynamo, tableName: ledgerTable, clock }, { list: 'dead' }))
+    if (entry.row?.hold !== undefined && entry.state !== 'done') held.push(entry)
+  const positionOf = ({ row }: OpenEntry): number => row?.position ?? 0
+
+  return Array.from(Map.groupBy(held, ({ row }) => row?.hold).values(), (members) => {
+    const head = members.reduce((first, other) => (positionOf(other) < positionOf(first) ? other : first))
+    const parked = members.filter(({ state }) => state === 'parked')
+    return {
+      id: head.id,
+      handler: head.name,
+      names: head.event,
+      parked: new Set(parked.map(({ id }) => id)).size,
+      waiting: [...new Set(parked.map(({ name }) => name))].sort(),
+    }
+  })
+}
+
+async function heldInWorkers({ dynamo, outboxTable: TableName }: LocalAwsConnection): Promise<readonly Hold[]> {
+  const indexed: RowImage[] = []
+  const scan = { TableName, IndexName: OUTBOX_TABLE.index?.name }
+  for await (const { Items = [] } of paginateScan({ client: dynamo }, scan)) indexed.push(...Items)
+  const keysOf = (state: RowState): readonly RowKey[] =>
+    indexed.filter(({ shard }) => rowState(textOf(shard)) === state).flatMap((row) => keyOf(row) ?? [])
+  const unfinished = Map.groupBy(keysOf('worker'), ({ pk }) => pk)
+
+  const holds: Hold[] = []
+  for (const dead of keysOf('dead')) {
+    const parked = unfinished.get(dead.pk)?.filter(({ sk }) => sk > dead.sk).length ?? 0
+    if (parked === 0) continue
+
+    const { Item = {} } = await dynamo.send(new GetItemCommand({ TableName, Key: itemKey(dead) }))
+    const [stated = ''] = textOf(Item['failure'])?.split(HANDLER_SEPARATOR, 1) ?? []
+    const handler = HANDLER_NAME_PATTERN.test(stated) ? stated : 'A worker'
+    const hold = { id: textOf(Item['id']) ?? '', handler, names: rowNames(dead), parked }
+    if (isHolding(Item)) holds.push({ ...hold, waiting: ['all handlers of the worker'] })
+  }
   return holds
 }
 
