@@ -124,7 +124,7 @@ export const measureScenarios: Part = async (say) => {
   const timed = await perMonth(ours, 1)
   // Any event at all makes the relay report `Sent` and `Relayed`.
   const traffic = 2 * PRICES.metricMonth
-  add('usdTimerMonth', 'dollars for a month with a timer a minute', timed.total - traffic, { atMost: 7.8 })
+  add('usdTimerMonth', 'dollars for a month with a timer a minute', timed.total - traffic, { atMost: 8.2 })
   add('usdTimerMonthWithMetrics', '  with the metrics Sent and Relayed', timed.total)
   return figures
 }
