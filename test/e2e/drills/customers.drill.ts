@@ -83,7 +83,7 @@ it('`show` traces an order and its follow-up events across three consumers, with
 it("`forget --related` erases only the given customer's events, including follow-up events", async () => {
   const drill = await openChain()
   const next = await drill.read('operate/forget.md')
-  expect((await next('forget')).words).toMatch(
+  expect((await next('forget', 1)).words).toMatch(
     /Add --related .* parcel\.packed pack \(dead letter\) .* order\.paid .* mail\.requested/,
   )
   expect((await next('forget', 0, 'dry')).words).toContain('The data of 8 events would be deleted')

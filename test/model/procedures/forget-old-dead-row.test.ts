@@ -85,6 +85,6 @@ it('after a discard, `search` finds that row', async () => {
 it("control: its key finds a worker's dead letter for 30 days", async () => {
   const shop = await openWithDeadRow(29)
 
-  await shop.type(`forget shop ${KEY} ${WORKERS} --yes`, 0)
+  await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
   expect(tablesWith(shop, 'secret')).toEqual([])
 })

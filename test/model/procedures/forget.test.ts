@@ -23,7 +23,7 @@ it.each(SEEDS)("a customer's data is erased, and all other events are handled (s
   }
   await shop.pass(5 * MINUTE)
   expect(tablesWith(shop, 'secret')).toEqual(['outbox', 'shop-ledger'])
-  expect((await page.next('forget shop order/17')).words).toContain('Add --related')
+  expect((await page.next('forget shop order/17', 1)).words).toContain('Add --related')
   expect((await page.peek('forget shop --group')).words).toContain('1 event is a dead letter')
   await page.next('forget shop --group')
   expect(tablesWith(shop, 'secret')).toEqual([])
@@ -56,9 +56,9 @@ it("--undelivered stops an event in a consumer's queue, but not in another progr
   await shop.deploy({ ...old.route(), ...old.producing(old.transact), consumers: { shop: { isEnabled: false } } })
   state.isStopped = false
   await old.fallBehind()
-  const { words } = await shop.type('forget exports behind --undelivered --yes')
+  const { words } = await shop.type('forget exports behind --undelivered --scan --yes')
   expect(words).toContain('sent to old.fifo, which `forget` cannot reach')
-  await shop.type('forget shop behind --undelivered --yes', 1)
+  await shop.type('forget shop behind --undelivered --scan --yes', 1)
   await shop.deploy({ consumers: { shop: { isEnabled: true } } })
   expect(await shop.redriveAndFinish()).toEqual({ never: ['charge behind', 'confirm behind', 'prepare-parcel behind'] })
 })
