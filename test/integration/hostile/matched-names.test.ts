@@ -7,7 +7,7 @@ import { compileRoutes } from '../../../src/destination/destinations.ts'
 import { readWrittenRoutes } from '../../../src/destination/publishers/written-routes.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createFakeDynamo, createFakeSqs } from '../../../src/testing/index.ts'
-import { ensureBundles } from '../../support/cdk/cdk.ts'
+import { ensureBundles, someFunction } from '../../support/cdk/cdk.ts'
 
 ensureBundles()
 const outbox = new TransactionalOutbox(new Stack(new App()), 'Outbox')
@@ -51,4 +51,9 @@ describe.each<[string, (name: string) => unknown]>([
     'accepts %j',
     (name) => expect(() => give(name)).not.toThrow(),
   )
+})
+
+it("`addConsumer` names the cause for a declared consumer's `type`", () => {
+  const props = { handler: someFunction(outbox.table.stack), consumer: shop, type: 'other, more' }
+  expect(() => outbox.addConsumer('Shop', props)).toThrow('Outbox/Shop: type must not contain a comma')
 })

@@ -69,3 +69,22 @@ it("short skips add up, scan once a day, and leave the ledger and the user's tab
   await aws.advanceTime(60 * DAY)
   expect([await count('shop'), await count(aws.ledgerTable)]).toEqual([1, inLedger])
 })
+
+it('an item that loses its expiry after the scan is kept', async () => {
+  const { aws, write } = await open()
+  await write(WELCOME)
+  await aws.idle()
+  const TableName = aws.outboxTable
+  const rows = async () => (await aws.dynamo.send(new ScanCommand({ TableName }))).Items ?? []
+  const [{ expires, ...Item } = {}] = await rows()
+  expect(expires).toBeDefined()
+
+  aws.dynamo.middlewareStack.add((next) => async (request) => {
+    const response = await next(request)
+    if (Object(request.input).FilterExpression?.includes('#expires'))
+      await aws.dynamo.send(new PutItemCommand({ TableName, Item }))
+    return response
+  })
+  await aws.advanceTime(8 * DAY)
+  expect(await rows()).toEqual([Item])
+})
