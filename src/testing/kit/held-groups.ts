@@ -1,6 +1,7 @@
 import { GetItemCommand, paginateScan } from '@aws-sdk/client-dynamodb'
 import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
 import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
+import { placeInHold } from '../../ledger/format/state.ts'
 import { listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { isHolding, keyOf, type RowImage, textOf } from '../../table/read-row.ts'
@@ -48,7 +49,7 @@ async function heldInConsumers({ dynamo, ledgerTable, clock }: LocalAwsConnectio
   const held: OpenEntry[] = []
   for await (const entry of listOpen({ client: dynamo, tableName: ledgerTable, clock }, { list: 'dead' }))
     if (entry.row?.hold !== undefined && entry.state !== 'done') held.push(entry)
-  const positionOf = ({ row }: OpenEntry): number => row?.position ?? 0
+  const positionOf = ({ row }: OpenEntry): number => placeInHold(row)?.position ?? 0
 
   return Array.from(Map.groupBy(held, ({ row }) => row?.hold).values(), (members) => {
     const head = members.reduce((first, other) => (positionOf(other) < positionOf(first) ? other : first))
