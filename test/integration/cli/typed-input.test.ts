@@ -14,23 +14,30 @@ beforeAll(async () => {
 })
 afterAll(() => engine.stop())
 
-const TYPES = ['a', 'b', 'c', 'c,d']
+const GROUPS = ['a', 'b', 'c', 'c,d']
+/** No handler can take a type with a comma. */
+const typeOf = (group: string): string => group.replace(',', '.')
 
 /**
- * Writes one event of each type, with the type as its group name. If `fail` is given, all three handlers throw the
+ * Writes one event to each group, with the group's name as its type. If `fail` is given, all three handlers throw the
  * error that it returns.
  */
 async function openShop(fail?: () => Error) {
   const ran: string[] = []
   const handlers = ['one', 'two', 'three'].map((name) =>
-    on(TYPES, name, ({ type }) => {
-      if (fail) throw fail()
-      ran.push(`${name} ${type}`)
-    }),
+    on(
+      GROUPS.map(typeOf),
+      name,
+      ({ type }) => {
+        if (fail) throw fail()
+        ran.push(`${name} ${type}`)
+      },
+      { onDeadLetter: 'continue' },
+    ),
   )
   const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const ids: string[] = []
-  for (const type of TYPES) ids.push(await world.write({ type, key: type, group: type }))
+  for (const group of GROUPS) ids.push(await world.write({ type: typeOf(group), key: group, group }))
   await world.run()
   ran.length = 0
   const type = async (line: string, ...more: readonly string[]) => {
@@ -141,7 +148,7 @@ describe('a comma in an argument', () => {
   it('is treated as part of the name, not as a separator', async () => {
     const { type } = await openShop(refused)
     for (const [line, text] of [
-      [`${REPLAY} --type c,d --scan`, '1 event would be replayed'],
+      [`${REPLAY} --group c,d`, '1 event would be replayed'],
       ['dead-letters --group c,d', '3 dead letters'],
     ] as const) {
       const { said } = await type(line)
