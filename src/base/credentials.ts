@@ -27,12 +27,12 @@ const UNESCAPED_LOGIN = /^([^/]*\/\/)[^/?#:[]*:(?:.*?@(?=[\w-]+[.:][\w.:-]+(?:[/
  */
 const WEBHOOKS: readonly RegExp[] = [
   // Slack
-  /(\/services\/T[A-Z\d]{2,20}\/B[A-Z\d]{2,20}\/)[\w-]+/g,
-  /(\bhooks\.slack(?:-gov)?\.com\/[a-z]{1,20}\/(?:[A-Z\d]{1,30}\/){1,3})[\w-]+(?![\w-]|\/[\w[])/g,
+  /(\/services\/T(?=[A-Z/]{0,40}\d)[A-Z\d]{2,20}\/B[A-Z\d]{2,20}\/)[\w-]+/g,
+  /(\bhooks\.slack(?:-gov)?\.com\/[a-z-]{1,20}\/(?:[A-Z\d]{1,30}\/){1,3})[\w-]+(?![\w-]|\/[\w[])/g,
   // Discord
   /(\/api\/(?:v\d{1,2}\/)?webhooks\/\d{17,20}\/|\bdiscord(?:app)?\.com\/api\/(?:v\d{1,2}\/)?webhooks\/\d{1,20}\/)[\w-]+/g,
   // Microsoft Teams
-  /(\/webhookb2\/|\boutlook\.office(?:365)?\.com\/webhook\/)[\w@/-]+/g,
+  /(\/webhookb2\/|\boutlook\.office(?:365)?\.com\/webhook\/)[\w@%/-]+/g,
   // Telegram
   /(\/bot\d{1,20}(?::|%3A))[\w-]+/gi,
   // Mattermost, and Rocket.Chat

@@ -25,6 +25,7 @@ it.each([
   "{ path: '/services/T000/B000/SECRET', status: 429 }",
   'https://hooks.slack.com/triggers/E024BE7LD/6345678901234/SECRET',
   'https://hooks.slack.com/workflows/T024BE7LD/A024BE7LH/442345678901234567/SECRET',
+  'https://hooks.slack.com/app-actions/T024BE7LD/6345678901234/SECRET',
   'https://discord.com/api/webhooks/123456789012345678/SECRET?wait=true',
   '(https://ptb.discordapp.com/api/v10/webhooks/123456789012345678/SECRET/messages/1)',
   'https://shop.webhook.office.com/webhookb2/SECRET: Timeout',
@@ -37,7 +38,13 @@ it.each([
     expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
 })
 
+it('hides the whole path of a Teams webhook whose `@` is escaped', () => {
+  const start = 'https://shop.webhook.office.com/webhookb2/'
+  expect(redactUrls(`${start}1b%402c/IncomingWebhook/x7kq9m3w/3d`)).toBe(`${start}[hidden]`)
+})
+
 it.each([
+  'https://api.shop.example/services/TAX/BILLING/invoice-1',
   'https://api.shop.example/webhooks/0b9e5c1a-7c1e-4a53-9d0e-3f1b2a4c5d6e/retry',
   'https://hooks.shop.example/hooks/01ARZ3NDEKTSV4RRFFQ69G5FAV',
   'https://api.shop.example/api/webhooks/17/deliveries',
