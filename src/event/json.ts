@@ -174,7 +174,7 @@ function checkReadable(value: object, path: string): void {
   if (tag !== 'Object' && Object.keys(value).length === 0)
     throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
 
-  if (!isPlain(value) && Object.keys(value).length === 0 && hidesContent(value))
+  if (!isPlain(value) && showsNothing(value) && hidesContent(value))
     throw refused(path, 'an instance with only private fields', 'a plain object, or give the class a toJSON method')
 }
 
@@ -201,6 +201,14 @@ function hidesContent(instance: object): boolean {
       if (suggestsHiddenContent(get, value, isEmpty)) return true
     }
   return false
+}
+
+/** Whether an instance has no public value. TypeScript compiles an optional field to one that is `undefined`. */
+function showsNothing(instance: object): boolean {
+  return Object.keys(instance).every((name) => {
+    const { value, get } = Object.getOwnPropertyDescriptor(instance, name) ?? {}
+    return value === undefined && get === undefined
+  })
 }
 
 function suggestsHiddenContent(getter: unknown, value: unknown, isInstanceEmpty: boolean): boolean {

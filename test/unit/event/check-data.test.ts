@@ -69,6 +69,7 @@ describe('a class instance in the payload', () => {
     ['behind a method', new Money()],
     ['that it inherits', new (class extends Weight {})()],
     ['that only its class reads', new Token()],
+    ['beside an optional field that is not set', Object.assign(new Weight(), { note: undefined })],
   ])('is rejected if it has only private fields %s', async (_, value) => {
     for (const way of WAYS) {
       const refusal = { code: 'INVALID_EVENT', message: expect.stringMatching(/only private fields.*toJSON/) }
@@ -148,6 +149,17 @@ describe('a property that the schema strips', () => {
     const needed = { kind: 'card', pin: '1' }
     const { stored } = await write([typed(schema, [needed, { kind: 'cash', pin: 'SECRET' }])])
     expect(stored).toEqual([needed, { kind: 'cash' }])
+  })
+
+  it('is not stored if a transform gives its name to another property', async () => {
+    const line = z
+      .object({ user_id: z.string(), at: z.coerce.date() })
+      .transform(({ user_id, at }) => ({ id: user_id, at }))
+    const needed = { user_id: 'u-1', at: '2027-01-15' }
+    for (const id of ['SECRET', { pin: 'SECRET' }]) {
+      const { stored } = await write([typed(z.object({ lines: z.array(line) }), { lines: [{ ...needed, id }] })])
+      expect(stored).toEqual({ lines: [needed] })
+    }
   })
 
   it('is not stored if its name is `__proto__`', async () => {
@@ -231,6 +243,12 @@ describe("a schema's default", () => {
     const schema = z.object({ n: z.number().default(1), at: z.coerce.date() }).transform(({ n, at }) => ({ m: n, at }))
     const given = { n: 1, at: '2027-01-15' }
     expect((await write([typed(schema, given)])).stored).toEqual(given)
+  })
+
+  it('does not cost a given 0 or empty text its place, if the schema coerces and renames it', async () => {
+    const schema = z.object({ n: z.coerce.number().default(0), text: z.coerce.string().default('') })
+    const given = { n: 0, text: '' }
+    expect((await write([typed(schema.transform(Object.values), given)])).stored).toEqual(given)
   })
 })
 
