@@ -1,7 +1,8 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { listDeadLetters, listRetries, readStatus, redrive } from '../../../src/ops/index.ts'
 import { HOUR } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { asks, refused, type WireFault } from '../../support/faults/wire.ts'
@@ -94,6 +95,24 @@ it('a denial after a lost response uses up no attempt, because the first request
   shop.consumer.once(COMMIT, refused('InternalServerError'))
   shop.consumer.always(COMMIT, denied)
   await shop.order([1])
+  await shop.run(HOUR)
+  expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
+})
+
+it('a denial that 0.16.6 has stored as a wait is listed with its reason, and then gets all its attempts', async () => {
+  const reason = 'waits because of AccessDeniedException (table payments), after the handler has run'
+  const shop = openShop()
+  shop.consumer.once(COMMIT, () => Promise.reject(awsError('ExpiredTokenException')))
+  await shop.order([1])
+  const { pk, sk } = shop.rows.items().find(({ failure }) => failure?.S?.startsWith('waits because of ')) ?? {}
+  const update = { UpdateExpression: 'SET failure = :reason', ExpressionAttributeValues: { ':reason': { S: reason } } }
+  const row = { TableName: shop.ledgerTable, Key: { pk, sk } as never }
+  await shop.direct.dynamo.send(new UpdateItemCommand({ ...row, ...update }))
+
+  expect((await listRetries(shop.direct)).items).toMatchObject([{ handler: 'c/pay', attempts: 0, reason }])
+  expect(JSON.stringify((await readStatus(shop.direct)).handlers)).toContain(reason)
+
+  shop.consumer.always(COMMIT, denied)
   await shop.run(HOUR)
   expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
 })
