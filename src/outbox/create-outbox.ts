@@ -21,6 +21,7 @@ import type {
 } from '../transaction/item-forms.ts'
 import { commitTransaction } from '../transaction/send/commit-transaction.ts'
 import { withLocalWatch } from '../transaction/send/local-watch.ts'
+import { readScheduledSince } from '../transaction/timers.ts'
 import { type Collector, runWithCollector } from './collect.ts'
 
 export type OutboxOptions = ClientChoice & {
@@ -212,6 +213,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
   return {
     kind: session.kind,
     commit,
+    scheduledSince: (cancels) => readScheduledSince(session, tableName, cancels),
     transact,
     collect: async (work, transactOptions = {}) => {
       const settings = checkOptions('collect', transactOptions, TRANSACT_OPTIONS)

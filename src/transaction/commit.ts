@@ -168,6 +168,11 @@ export type Committer = {
   readonly kind: ClientKind
   /** Writes a transaction and returns the outcome. `transact` is easier to use. @hidden */
   readonly commit: (request: CommitRequest) => Promise<CommitOutcome>
+  /**
+   * For each cancel, reads when its event was written, in epoch milliseconds, if that event is still scheduled. Rejects
+   * with the SDK's error. @hidden
+   */
+  readonly scheduledSince?: (cancels: readonly Cancel[]) => Promise<readonly (number | undefined)[]>
 }
 
 /**

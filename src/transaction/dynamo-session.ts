@@ -113,6 +113,7 @@ const ATTRIBUTES = [
   'sequence',
   'shard',
   'due',
+  'created',
   'canceled',
   'call',
   'eventKey',

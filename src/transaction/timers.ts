@@ -1,6 +1,7 @@
 import { plainItem } from '../aws/marshal.ts'
 import { RETURN_STORED } from '../aws/update.ts'
 import { omitUndefined } from '../base/members.ts'
+import type { Cancel } from '../event/event.ts'
 import { KEEP_CANCELED_SECONDS, type RowKey, rowKey } from '../table/row.ts'
 import { KEEP_SUPERSEDED_SECONDS, KEEP_TIMER_SECONDS, type TimerRow, timerRowKey } from '../table/timer-row.ts'
 import type { Call } from './call.ts'
@@ -21,15 +22,13 @@ export type StoredTimer = TimerUse & { readonly pointer: TimerRow | undefined; r
  * but not yet its event. The event would then seem to be gone, and this call would fail to cancel it.
  */
 export async function readTimers(session: Session, { tableName, timers }: Call): Promise<readonly StoredTimer[]> {
-  const read = async (wanted: readonly RowKey[]): Promise<Map<string, Record<string, unknown> | undefined>> => {
-    const keys = [...new Map(wanted.map((key) => [key.pk, key])).values()]
-    const items = keys.length === 0 ? [] : await session.readRows(tableName, keys)
-    return new Map(keys.map(({ pk }, n) => [pk, items[n] && plainItem(items[n])]))
-  }
-
-  const pointers = await read(timers.map(timerRowKey))
+  const pointers = await readByKey(session, tableName, timers.map(timerRowKey))
   const found = timers.map((use) => ({ ...use, pointer: pointers.get(timerRowKey(use).pk) as TimerRow | undefined }))
-  const rows = await read(found.flatMap((timer) => eventOf(timer)?.key ?? []))
+  const rows = await readByKey(
+    session,
+    tableName,
+    found.flatMap((timer) => eventOf(timer)?.key ?? []),
+  )
 
   return found.map((timer) => {
     const event = eventOf(timer)
@@ -41,10 +40,46 @@ export async function readTimers(session: Session, { tableName, timers }: Call):
   })
 }
 
+/** Implements `Committer.scheduledSince`. */
+export async function readScheduledSince(
+  session: Session,
+  tableName: string,
+  cancels: readonly Cancel[],
+): Promise<readonly (number | undefined)[]> {
+  const pointerKeys = cancels.flatMap((cancel) => ('timer' in cancel ? timerRowKey(cancel) : []))
+  const pointers = await readByKey(session, tableName, pointerKeys)
+
+  const keys = cancels.map((cancel) => {
+    if (!('timer' in cancel)) return rowKey(cancel)
+    return eventOf({ ...cancel, pointer: pointers.get(timerRowKey(cancel).pk) as TimerRow | undefined })?.key
+  })
+  const rows = await readByKey(
+    session,
+    tableName,
+    keys.flatMap((key) => key ?? []),
+  )
+
+  return keys.map((key) => {
+    const row = key && rows.get(key.pk)
+    return cancelStateOf(row) === 'waiting' ? Number(row?.['created']) : undefined
+  })
+}
+
+/** Returns the rows by partition key. */
+async function readByKey(
+  session: Session,
+  tableName: string,
+  wanted: readonly RowKey[],
+): Promise<Map<string, Record<string, unknown> | undefined>> {
+  const keys = [...new Map(wanted.map((key) => [key.pk, key])).values()]
+  const items = keys.length === 0 ? [] : await session.readRows(tableName, keys)
+  return new Map(keys.map(({ pk }, n) => [pk, items[n] && plainItem(items[n])]))
+}
+
 function eventOf({
   source,
   pointer,
-}: Omit<StoredTimer, 'state'>): { readonly key: RowKey; readonly id: string } | undefined {
+}: Pick<StoredTimer, 'source' | 'pointer'>): { readonly key: RowKey; readonly id: string } | undefined {
   const { eventKey: key, eventId: id } = pointer ?? {}
   return key === undefined || id === undefined ? undefined : { key: rowKey({ source, key }), id }
 }

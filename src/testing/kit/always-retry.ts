@@ -84,7 +84,7 @@ async function runFrom(
   const real = outbox ?? ledger.committer
   let phase = start
   const committer: Committer = {
-    kind: real.kind,
+    ...real,
     commit: async (request) => {
       if (phase === 'armed') {
         phase = 'rejected'

@@ -229,6 +229,31 @@ describe('a replayed commit with items, and with an event that no earlier run ha
     expect([shop.runs.length, await reasons(shop)]).toEqual([2, [REFUSED]])
   })
 
+  it('fails its own condition instead, if that no longer holds', async () => {
+    const shop = openShop()
+    shop.handle = ({ ctx }) => ctx.commit([put(1)])
+    await shop.order([1])
+    shop.handle = markPaid({ events: [RECEIPT] })
+    await replayAll(shop)
+    expect([shop.done, await reasons(shop), rowsOf(shop, 'receipt.due')]).toEqual([['pay 1', 'pay 1'], [], []])
+  })
+
+  it('fails its own condition with plain values too', async () => {
+    const shop = openShop()
+    const { clock, direct, ledgerTable: tableName } = shop
+    const ledger = createLedger({ documentClient: direct.dynamo, tableName, clock })
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const options = { consumer: 'c', handler: 'pay', eventId: 'a', clock, logger }
+    const once = (id: string) => ({ Put: { TableName, Item: { id }, ConditionExpression: 'attribute_not_exists(id)' } })
+    await processOnce(ledger, options, (ctx) => ctx.commit([once('old')]))
+
+    const again = (round: number, id: string) =>
+      processOnce(ledger, { ...options, round }, (ctx) => ctx.commit([once(id)], { events: [RECEIPT] }).catch((e) => e))
+    expect(await again(1, 'old')).toMatchObject({ result: { code: 'CONDITION_FAILED', details: { index: 0 } } })
+    expect(await again(2, 'new')).toMatchObject({ status: 'exhausted', reason: REFUSED })
+    expect(shop.orders.items()).toHaveLength(1)
+  })
+
   it('is `exhausted` in a second round of `processOnce`', async () => {
     const shop = openShop()
     const { clock, outbox } = shop
@@ -238,6 +263,54 @@ describe('a replayed commit with items, and with an event that no earlier run ha
     await processOnce(ledger, options, () => {})
     const again = processOnce(ledger, { ...options, round: 1 }, (ctx) => ctx.commit([put(1)], { events: [RECEIPT] }))
     expect([await again, shop.orders.items()]).toMatchObject([{ status: 'exhausted', reason: REFUSED }, []])
+  })
+})
+
+describe.each([
+  ['a timer', DEADLINE],
+  ['a key', { source: 'mail', key: 'unpaid/secret' }],
+])('a replayed commit with items, and with the cancel of %s,', (_, cancel) => {
+  const schedule = (shop: WiredShop) =>
+    shop.write({ ...cancel, type: 'order.unpaid', deliverAt: shop.clock.now() + DAY })
+  const pay = ({ ctx }: Run) => ctx.commit([put(1)], { cancels: [cancel] })
+  const scheduled = (shop: WiredShop) => rowsOf(shop, 'order.unpaid').filter((row) => !row['canceled'])
+
+  async function openScheduled(firstRun: WiredShop['handle']) {
+    const shop = openShop()
+    await schedule(shop)
+    shop.skip(MINUTE)
+    shop.handle = firstRun
+    await shop.order([1])
+    shop.handle = pay
+    return shop
+  }
+
+  it('writes neither if the first run has left the event scheduled, and both with `eventsAgain`', async () => {
+    const shop = await openScheduled(() => {})
+    await replayAll(shop)
+    expect([shop.orders.items().length, scheduled(shop).length, await reasons(shop)]).toEqual([0, 1, [REFUSED]])
+
+    shop.deploy({ handler: { eventsAgain: true } })
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(MINUTE)
+    expect([shop.orders.items().length, scheduled(shop).length]).toEqual([1, 0])
+  })
+
+  it('saves its items if the first run has canceled it, and leaves a timer that was set again', async () => {
+    const shop = await openScheduled(({ ctx }) => ctx.commit([], { cancels: [cancel] }))
+    shop.skip(MINUTE)
+    await schedule(shop)
+    await replayAll(shop)
+    expect([shop.orders.items().length, await reasons(shop)]).toEqual([1, []])
+    expect(scheduled(shop)).toHaveLength('timer' in cancel ? 1 : 0)
+  })
+
+  it('waits without using an attempt if it cannot read the outbox', async () => {
+    const shop = await openScheduled(() => {})
+    shop.consumer.always(asks('TransactGetItems', 'unpaid/secret'), refused('ThrottlingException'))
+    await replayAll(shop)
+    expect(shop.runs.length).toBeGreaterThan(2)
+    expect([shop.orders.items(), await reasons(shop)]).toEqual([[], []])
   })
 })
 
