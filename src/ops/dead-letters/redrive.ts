@@ -9,7 +9,6 @@ import { pluralize } from '../format.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
-import { requireReads } from '../required-reads.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../row-summary.ts'
 import {
   checkSelection,
@@ -20,6 +19,7 @@ import {
   selectsRowsOnly,
 } from '../selection.ts'
 import { type RowChange, redriveDeadRow } from '../store/dynamo-row-changes.ts'
+import { requireReads } from '../store/required-reads.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
 import type { OnlyQueued } from '../stored-messages/only-queued.ts'

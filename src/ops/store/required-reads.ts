@@ -1,7 +1,7 @@
-import { DYNAMO_READ_ACTIONS } from './store/dynamo-read-actions.ts'
-import { queueName, SQS_READ_ACTIONS } from './store/sqs-queues.ts'
-import type { OutboxSystem } from './system.ts'
-import { DeniedRead, isDenied } from './unchecked.ts'
+import type { OutboxSystem } from '../system.ts'
+import { DeniedRead, isDenied } from '../unchecked.ts'
+import { DYNAMO_READ_ACTIONS } from './dynamo-read-actions.ts'
+import { queueName, SQS_READ_ACTIONS } from './sqs-queues.ts'
 
 /*
  * An operation that only reads skips what IAM denies, and reports that. One that changes data must not, or a replay
