@@ -24,7 +24,7 @@ import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
 import type { OnlyQueued } from '../stored-messages/only-queued.ts'
 import { createOtherHandlerWarnings } from '../stored-messages/other-handlers.ts'
-import { createOrderCheck } from '../stored-messages/overtaken.ts'
+import { createOrderCheck, type OrderVerdict } from '../stored-messages/overtaken.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
@@ -109,8 +109,8 @@ export type RedriveOutcome = DeadItem & {
    * `yes` if this handler has handled later events of the group or will get them first, so that the redriven event may
    * overwrite newer state. For an outbox row, `sqs` or `<consumer>/-`, any handler counts. Otherwise, other handlers
    * count only in `warnings`. `unknown` if this could not be checked, for example because the rows of the
-   * later events have expired. Set only by a redrive, which keeps such a dead letter if it has a `group`, unless you
-   * set `outOfOrder`.
+   * later events have expired. Set only by a redrive, which keeps such a dead letter if it has a `group` and
+   * does not hold it, unless you set `outOfOrder`.
    */
   readonly overtaken?: 'yes' | 'unknown'
   /**
@@ -380,6 +380,12 @@ async function actOnRows(
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
   const overtakenGroups = new Set<string>()
+  const readOvertaken = async (item: DeadItem, { holds }: RowSummary): Promise<OrderVerdict> => {
+    const { overtaken } = await checkOrder(item)
+    if (overtaken !== undefined || item.group === undefined || holds) return overtaken
+    // A dead row does not expire, but the later rows that have overtaken it do.
+    return system.clock.now() - item.since > (await retention()) * 1000 ? 'unknown' : undefined
+  }
   // A pasted failure can end with the row's destinations.
   const notAcceptedBy = select.failure === undefined ? undefined : createRejectionLookup(system)
 
@@ -390,7 +396,7 @@ async function actOnRows(
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
 
-    const overtaken = action === 'redrive' ? (await checkOrder(item)).overtaken : undefined
+    const overtaken = action === 'redrive' ? await readOvertaken(item, row) : undefined
     const kept = outOfOrder ? undefined : keepIfOvertaken(overtaken, overtakenGroups.has(row.pk))
     if (kept !== undefined) {
       overtakenGroups.add(row.pk)

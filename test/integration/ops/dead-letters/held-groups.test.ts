@@ -126,6 +126,18 @@ describe('one bad address with ten orders behind it', () => {
   )
 })
 
+it("'continue' and one redrive release a group, with a warning, if that handler has run a new event since", async () => {
+  const shop = openGroupedShop([MAIL, ['paid', 'ship']], ['mail 1'])
+  await shop.play('placed', 'paid', 'paid')
+  const system = shop.redeploy([RECEIPT, ['paid', 'ship']])
+  await shop.play('placed')
+  expect(await heldIn(system)).toMatchObject([{ command: `redrive ${shop.id(1)}` }])
+
+  expect((await shop.redrive({ select: { ids: [shop.id(1)] } }, system)).outcomes).toEqual(['mail 1 done yes'])
+  expect(shop.done).toEqual(['mail 4', 'ship 2', 'ship 3'])
+  expect(await heldIn(system)).toEqual([])
+})
+
 describe('an event that is dead in two handlers', () => {
   it.each([
     ['mail', 'ship'],

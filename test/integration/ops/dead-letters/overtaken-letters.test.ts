@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { discard, type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
-import { MINUTE } from '../../../support/durations.ts'
+import { DAY, MINUTE } from '../../../support/durations.ts'
 import { CONTINUE, openGroupedShop, type Spec } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
@@ -73,6 +73,29 @@ describe('a dead letter that its handler has gone past', () => {
     expect((await shop.redrive(first)).outcomes).toEqual(['address 1 kept yes'])
   })
 
+  it('is kept if you select all after a later one was redriven, but not if it was redriven first', async () => {
+    for (const [key, outcome] of [
+      [2, 'address 1 kept yes'],
+      [1, 'address 1 done'],
+    ] as const) {
+      const shop = openGroupedShop([ADDRESS], ['address 1', 'address 2'])
+      await shop.play('moved', 'moved')
+      shop.failing.clear()
+      await redrive(shop.system, { ...ANN, select: { ids: [shop.id(key)] } })
+      expect((await shop.redrive()).outcomes).toContain(outcome)
+      expect(shop.done.at(-1)).toBe('address 2')
+    }
+  })
+
+  it('is not kept if you repeat a redrive before its events have run', async () => {
+    const shop = openGroupedShop([ADDRESS], ['address 1', 'address 2'])
+    await shop.play('moved', 'moved')
+    shop.failing.clear()
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    expect(await shop.redrive()).toMatchObject({ kept: 0 })
+    expect(shop.done).toEqual(['address 1', 'address 2'])
+  })
+
   it('is kept if the outbox rows have expired, unless it holds its group', async () => {
     const shop = openGroupedShop([ADDRESS, ['paid', 'bill']], ['address 1', 'bill 2'])
     await shop.play('moved', 'paid')
@@ -142,6 +165,26 @@ describe('a dead letter that its handler has gone past', () => {
     await world.drain()
     expect(world.runs).toEqual(['pay a', 'pay c'])
     await worker.stop()
+  })
+
+  it.each([
+    ["says 'continue'", CONTINUE, 'kept unknown'],
+    ['holds the group', {}, 'planned undefined'],
+  ])('may be overtaken by expired rows if it is an old dead row of a worker that %s', async (_, options, expected) => {
+    const world = openWiredWorkers()
+    const handle = ({ data }: { readonly data: unknown }) => data === 'old' && Promise.reject(new Error('no'))
+    const worker = world.start([world.handler('pay', handle, { maxAttempts: 1, ...options })])
+    await world.write({ data: 'old', group: 'g' }, { data: 'new', group: 'g' })
+    await world.pass(MINUTE)
+    await worker.stop()
+    await world.clock.advance(10 * DAY)
+    for (const { pk, sk, expires } of world.rows.items())
+      if (Number(expires?.N) * 1000 < world.clock.now()) world.rows.delete(pk?.S ?? '', sk?.S)
+
+    const outcomes: string[] = []
+    const onOutcome = ({ outcome, overtaken }: RedriveOutcome) => outcomes.push(`${outcome} ${overtaken}`)
+    await redrive(world.system, { ...ANN, select: { handler: 'worker' }, dryRun: true, onOutcome })
+    expect(outcomes).toEqual([expected])
   })
 
   it('rejects an `outOfOrder` that is not a boolean, and one for `discard`', async () => {
