@@ -107,6 +107,7 @@ it("the `template` command generates CloudFormation resources and routes for eac
     handlers: ['shipping/ship'],
     takes: { 'shipping/ship': [expect.any(String)] },
     replayable: [],
+    continues: [],
     emits: { 'shipping/ship': ['order.shipped'] },
   })
   expect(gapsIn([err])).toEqual([])
