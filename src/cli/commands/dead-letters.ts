@@ -10,6 +10,9 @@ import { stateNameInListing } from '../../ops/state-names.ts'
 import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
 import { holdText, releaseOf } from '../../ops/stored-messages/held-groups.ts'
+import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
+import { handlersOf } from '../../ops/wiring/handler-names.ts'
+import { readDeployedConsumers } from '../../ops/wiring/wiring.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
@@ -51,7 +54,7 @@ export function deadLettersCommand(io: Io): Command {
     }).finally(progress.end)
 
     const { items, ...rest } = found
-    const deployed = system.consumers?.flatMap(({ handlers = [] }) => handlers) ?? []
+    const deployed = found.holds?.length ? await readHandlerNames(system) : []
     return {
       json: each ? found : { ...rest, total: items.length },
       text: [
@@ -119,7 +122,7 @@ export const SEE_ALL = '`dead-letters` without a selection shows the names and f
 /**
  * Input for the summary below the list of dead letters. `each` and `cause` come from the flags `--each` and `--cause`.
  * `seen` counts all ledger rows and DLQ messages that were read, whether or not they matched the filter.
- * `deployed` has the handlers that the deployment declares.
+ * `deployed` has the handlers that are known to exist.
  */
 type SummaryInput = {
   readonly each: boolean
@@ -128,9 +131,15 @@ type SummaryInput = {
   readonly deployed: readonly string[]
 }
 
+async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]> {
+  const { consumers } = await readDeployedConsumers(checkSystem('dead-letters', system), new Set())
+  return consumers.flatMap(handlersOf)
+}
+
 function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: SummaryInput): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
-  const parked = items.filter(({ state }) => state === 'parked').length
+  const parkedIds = items.flatMap(({ id, state }) => (state === 'parked' ? id : []))
+  const parked = new Set(parkedIds).size
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
 
@@ -140,7 +149,7 @@ function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: Su
     seen > 0 && cause === undefined && `The selection has left out ${pluralize(seen, 'event')}. ${SEE_ALL}`,
   ]
   const none = hidden > 0 || unchecked || aborted ? partial : nothing
-  const letters = pluralize(items.length - parked, 'dead letter')
+  const letters = pluralize(items.length - parkedIds.length, 'dead letter')
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''
   const some = `${letters} with ${kinds}${andParked}.`

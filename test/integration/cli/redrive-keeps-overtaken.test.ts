@@ -59,3 +59,26 @@ it('each command names what holds a group, and the command that `status` prints 
   expect((await type(`redrive ${id} --yes`)).code).toBe(0)
   expect(streets).toEqual(['Old Street', 'New Street'])
 })
+
+it('`status` and `dead-letters` say that a removed handler blocks a group, and what releases it', async () => {
+  const shipped: unknown[] = []
+  const mail = on('placed', 'mail', () => Promise.reject(permanentError('no')))
+  const ship = on('placed', 'ship', ({ key }) => void shipped.push(key))
+  const world = await startSystemWithCli(dynamo.client, { shop: { handlers: [mail, ship] } })
+  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out.replace(/\s+/g, ' ')
+  for (const key of ['1', '2', '3']) await world.write({ type: 'placed', group: 'ann', key })
+  await world.run()
+  expect(await type('dead-letters')).toContain('1 dead letter with 1 kind of failure, and 2 parked events.')
+
+  world.deploy({ handlers: [ship] })
+  await world.write({ type: 'placed', group: 'bob', key: 'other' })
+  await world.run()
+  for (const line of ['status', 'dead-letters'])
+    expect(await type(line), line).toContain('shop/mail is no longer deployed')
+
+  const command = 'discard --handler shop/mail --retrying --parked --reason removed'
+  expect(await type('status')).toContain(command)
+  await type(`${command} --yes`)
+  await world.run()
+  expect(shipped).toEqual(['1', 'other', '2', '3'])
+})
