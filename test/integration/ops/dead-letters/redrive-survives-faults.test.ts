@@ -3,6 +3,7 @@ import { discard, forget, listDeadLetters, redrive } from '../../../../src/ops/i
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { transactionCanceled } from '../../../support/faults/faults.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
+import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
 import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
@@ -17,7 +18,7 @@ describe('a failed redrive', () => {
       ['stored in the ledger and the DLQ', false],
       ['stored only in the DLQ', true],
     ])("does not lose a renamed handler's dead letters %s", async (_, withoutLetters) => {
-      const shop = openWiredShop({ withoutLetters })
+      const shop = openWiredShop({ withoutLetters, handler: CONTINUE })
       await shop.order([1, 2], 'g')
       shop.fix()
       shop.deploy({ names: ['charge'] })
@@ -96,7 +97,7 @@ describe('a dead letter whose ledger row is missing', () => {
 
 /** Sets up two dead letters in one group, and then makes the handler succeed. */
 async function twoDead(options?: Parameters<typeof openWiredShop>[0]) {
-  const shop = openWiredShop(options)
+  const shop = openWiredShop({ handler: CONTINUE, ...options })
   const ids = await shop.order([1, 2], 'g')
   shop.fix()
   shop.runs.length = 0
@@ -138,6 +139,35 @@ describe.each([
       readsIndex,
     )
   })
+
+  it.each([
+    ['`redrive`', 'pay', (shop: WiredShop) => redrive(shop.system, ALL), [1, 2]],
+    ['`redrive` to a renamed handler', 'charge', (shop: WiredShop) => redrive(shop.system, RENAME), [1, 2]],
+    ['`discard`', 'pay', (shop: WiredShop) => discard(shop.system, { ...ALL, ...WHY }), [2]],
+  ])('rerunning %s releases a held group in order', (_, name, command, keys) =>
+    atEachRequest(
+      async () => {
+        const shop = openWiredShop({ names: ['pay', 'ship'] })
+        shop.failOnly('pay 1')
+        await shop.order([1, 2], 'g')
+        shop.fix()
+        shop.deploy({ names: [name, 'ship'] })
+        return shop
+      },
+      (shop) => shop.operator,
+      command,
+      async (shop, match, where) => {
+        shop.operator.once(match, fault)
+        await command(shop).catch(() => {})
+        await shop.run(5 * MINUTE)
+        await command(shop)
+        await shop.run(HOUR)
+        expect(shop.done, where).toEqual(['ship 1', ...keys.map((key) => `${name} ${key}`), 'ship 2'])
+        expect(await shop.listed(), where).toEqual([])
+      },
+      readsIndex,
+    ),
+  )
 
   it.each([
     ['stored in the ledger and the DLQ', false],
