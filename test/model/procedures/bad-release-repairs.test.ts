@@ -119,11 +119,15 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
     })
 
     it.each([
-      ['control: both refunds fail if they stay in the queue', 'leaves the refunds queued', ['a 700', 'b 900']],
       [
-        'control: the second refund fails if both are replayed at once',
+        'control: a refund that stays in the queue fails, and holds back the corrections',
+        'leaves the refunds queued',
+        [],
+      ],
+      [
+        'control: the second refund fails, and holds back its correction, if both are replayed at once',
         'brings all back at once',
-        ['a 700', 'a -300', 'b 900'],
+        ['a 700', 'a -300'],
       ],
     ] as const)('%s', async (_, mistake, moved) => {
       expect((await correct(mistake)).moved).toEqual(['early 5', ...moved])
