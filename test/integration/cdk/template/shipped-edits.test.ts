@@ -34,6 +34,9 @@ function synthesize(propsIn: PropsIn, verify: boolean): Template {
   return app.synth().getStackByName(stackName).template
 }
 
+/** With a key, the default template is too large to deploy without S3. */
+const besidesSize = (err: string): string => err.replace(/^warning: .* only from S3.*\n/m, '')
+
 /** Turns references into text, and policies into sorted lists of single permissions. Leaves out `DependsOn`. */
 function normalize({ Resources, Outputs }: Template): Record<string, unknown> {
   const split = ({ Action, Resource, ...rest }: Record<string, unknown>) =>
@@ -170,7 +173,7 @@ describe('after an edit of your own', () => {
     ['edits.throwawayStage(template)', 'OutboxConsumerLedger5EE5C903'],
   ])('%s warns if %s has another type', async (edit, id) => {
     const { err } = await (await openProject()).generate(`Resources.${id}.Type = 'AWS::DynamoDB::Table'; ${edit}`)
-    expect(err).toMatch(new RegExp(`^warning: ${id} is no longer of type.*\\n$`))
+    expect(besidesSize(err)).toMatch(new RegExp(`^warning: ${id} is no longer of type.*\\n$`))
   })
 
   it('a new key does not join a statement that denies the old one', async () => {
@@ -215,7 +218,7 @@ describe('after an edit of your own', () => {
     const edit = `${CONDITION}; ${ROLE}.Policies = ${policies}; ${WITH_KEY}`
     const { template, err } = await (await openProject()).generate(edit)
     expect(JSON.stringify(template.Resources['OutboxRelayRole97A1E0CF'])).not.toContain(KEY)
-    expect(err).toMatch(/^warning: .*OutboxRelayRole97A1E0CF.*kms:Decrypt.*\n$/)
+    expect(besidesSize(err)).toMatch(/^warning: .*OutboxRelayRole97A1E0CF.*kms:Decrypt.*\n$/)
   })
 
   it.each([IN_VPC, 'edits.throwawayStage(template)'])('%s skips a function that was replaced', async (edit) => {
