@@ -233,8 +233,8 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry, not
   const act = actionsOf(app)
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
-  act('pause', ({ name }: { readonly name: string }) => pause(system, { name, by }).then(() => notePause(false)))
-  act('resume', ({ name }: { readonly name: string }) => resume(system, { name }).then(() => notePause(true)))
+  act('pause', ({ name }: { readonly name: string }) => pause(system, { name, by }).then(() => notePause(name, false)))
+  act('resume', ({ name }: { readonly name: string }) => resume(system, { name }).then(() => notePause(name, true)))
   act('retry', ({ id, handler }: { readonly id: string; readonly handler?: string }) => retry(id, handler))
 
   for (const [name, resolve] of Object.entries({ redrive, discard }))

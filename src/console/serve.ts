@@ -9,6 +9,7 @@ import { type ConsoleOptions, createConsoleApp } from './app.ts'
 export type RunningConsole = {
   /** Returns the URL of a console screen, with the access token after `#`. */
   readonly url: (path?: string) => string
+  readonly port: number
   readonly stop: () => Promise<void>
 }
 
@@ -45,6 +46,7 @@ export async function serveConsole(
 
   return {
     url: (path = '/') => `http://${host}${path}#${token}`,
+    port: ownPort,
     stop: async () => {
       closing.abort()
       server.close()

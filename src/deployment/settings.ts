@@ -50,7 +50,10 @@ export const VARIABLES = {
  */
 export const NO_METRICS_VARIABLE = 'POWERTOOLS_METRICS_DISABLED'
 
-/** Set in every process that the `dev` command starts, so that error messages can give advice specific to `dev`. */
+/**
+ * Set in every process that the `dev` command starts, so that error messages can give advice specific to `dev`. For the
+ * command after `--`, its value is the console's port, which the CLI puts into the commands that it suggests.
+ */
 export const DEV_VARIABLE = 'DYNAMODB_OUTBOX_DEV'
 
 /**

@@ -1,6 +1,6 @@
 import { parse, resolve } from 'node:path'
 import { systemClock } from '../../base/clock.ts'
-import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
+import { CONSUMERS_VARIABLE, DEV_VARIABLE } from '../../deployment/settings.ts'
 import { pluralize, shellQuote } from '../../ops/format.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import { checkSystem } from '../../ops/system.ts'
@@ -131,7 +131,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
 
     if (command.length > 0) {
       await waitAtMost(loaded, aws.clock, signal)
-      if (!signal?.aborted) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
+      if (!signal?.aborted) ending.push(startApp(command, appEnvironment(consumers, console.port), aws.clock, print))
     }
 
     return { url: console.url, dynamoEndpoint: aws.address.dynamoEndpoint, stop }
@@ -189,8 +189,9 @@ function consumerSpecs(consumers: readonly DevConsumer[]): string {
   return specs.join(' ')
 }
 
-function appEnvironment(consumers: readonly DevConsumer[]): Record<string, string> {
-  return { ...consumers[0]?.env, [CONSUMERS_VARIABLE]: consumerSpecs(consumers), ...THROUGH_TURBOREPO }
+function appEnvironment(consumers: readonly DevConsumer[], port: number): Record<string, string> {
+  const forCli = { [CONSUMERS_VARIABLE]: consumerSpecs(consumers), [DEV_VARIABLE]: String(port) }
+  return { ...consumers[0]?.env, ...forCli, ...THROUGH_TURBOREPO }
 }
 
 function consoleOf(
@@ -201,6 +202,8 @@ function consoleOf(
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
   const system = { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) }
   const relay = { client: dynamo, tableName: outboxTable, routes: router.routes(), clock, ...RELAY_SETTINGS }
+  // Any local program can ask for the address, and `DYNAMODB_ENDPOINT` may have a user name and a password.
+  const dynamoEndpoint = address.dynamoEndpoint.replace(/\/\/[^/]*@/, '//')
 
   return {
     system,
@@ -213,8 +216,9 @@ function consoleOf(
       sendNow: (id) => sendNow(checkSystem('dev', system), relay, id),
       retry: async (id, handler) => void (await Promise.all(consumers.map(({ retry }) => retry(id, handler)))),
       crashes: async () => (await Promise.all(consumers.map(({ crashes }) => crashes()))).flat(),
-      notePause: async (isEnded) => void (await Promise.all(consumers.map(({ notePause }) => notePause(isEnded)))),
-      system: () => ({ address, consumers: consumerSpecs(consumers) }),
+      notePause: async (name, isEnded) =>
+        void (await Promise.all(consumers.map(({ notePause }) => notePause(name, isEnded)))),
+      system: () => ({ address: { ...address, dynamoEndpoint }, consumers: consumerSpecs(consumers) }),
     },
   }
 }

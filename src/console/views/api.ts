@@ -73,7 +73,7 @@ export type DevTools = {
   /** The crashes whose events have not run again since. */
   readonly crashes: () => Promise<readonly Crash[]>
   /** Makes a pause or its end take effect now. */
-  readonly notePause: (isEnded: boolean) => Promise<void>
+  readonly notePause: (name: string, isEnded: boolean) => Promise<void>
 }
 
 /** The result of a redrive or discard. `ids` are the events that it took, or would take in a dry run. */
