@@ -16,9 +16,16 @@ type Action = 'redrive' | 'discard'
 type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
 type Plan = Omit<Resolved, 'spared'> & {
   readonly action: Action
+  /** The ids that the dry run was given. The card's own can have grown since. */
+  readonly asked: readonly string[]
   readonly spared: readonly string[]
-  readonly outOfOrder?: true
+  readonly outOfOrder: true | undefined
 }
+type DryRun = (
+  action: Action,
+  ids: readonly string[],
+  more?: Partial<Pick<Plan, 'spared' | 'outOfOrder'>>,
+) => Promise<void>
 
 type ResolveProps = {
   readonly select: LetterSelection
@@ -40,19 +47,14 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
   const plan = useSignal<Plan | undefined>(undefined)
   if (!isDev) return <RedriveCommand select={select} failure={failure} />
 
-  const dryRun = async (action: Action, ids: readonly string[], spared: readonly string[] = []): Promise<void> => {
-    const found = await postAction<Resolved>(action, { select: { ...select, ids }, dryRun: true, reason: 'dry run' })
-    plan.value = { ...found, action, spared }
-  }
-
-  const planOutOfOrder = async (): Promise<void> => {
-    const found = await postAction<Resolved>('redrive', { select, dryRun: true, outOfOrder: true })
-    plan.value = { ...found, action: 'redrive', spared: [], outOfOrder: true }
+  const dryRun: DryRun = async (action, asked, { spared = [], outOfOrder } = {}) => {
+    const request = { select: { ...select, ids: asked }, dryRun: true, reason: 'dry run', outOfOrder }
+    plan.value = { ...(await postAction<Resolved>(action, request)), action, asked, spared, outOfOrder }
   }
 
   const planDiscard = (): Promise<void> => {
     const resting = select.ids.filter((id) => !onTheWay.includes(id))
-    return resting.length > 0 ? dryRun('discard', resting, onTheWay) : dryRun('discard', select.ids)
+    return resting.length > 0 ? dryRun('discard', resting, { spared: onTheWay }) : dryRun('discard', select.ids)
   }
 
   const close = (): void => {
@@ -63,9 +65,7 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
     <div class="buttons">
       <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>{' '}
       <ActionButton run={planDiscard}>Discard …</ActionButton>
-      {plan.value && (
-        <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} planOutOfOrder={planOutOfOrder} />
-      )}
+      {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
     </div>
   )
 }
@@ -83,13 +83,12 @@ type ConfirmProps = {
   readonly plan: Plan
   readonly select: LetterSelection
   readonly close: () => void
-  readonly dryRun: (action: Action, ids: readonly string[]) => Promise<void>
-  readonly planOutOfOrder: () => Promise<void>
+  readonly dryRun: DryRun
 }
 
-function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) {
+function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
-  const { kept, outOfOrder } = plan
+  const { asked, kept, outOfOrder } = plan
   const keepsOvertaken = overtaken > 0 && kept > 0 && !outOfOrder
   const letters = lettersText(planned, counts)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
@@ -119,7 +118,7 @@ function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) 
       {spared.length > 0 && (
         <p>
           Left alone: {pluralize(spared.length, 'redriven event')}, which may still succeed.{' '}
-          <ActionButton run={() => dryRun(action, [...ids, ...spared])}>Include</ActionButton>
+          <ActionButton run={() => dryRun(action, [...asked, ...spared])}>Include</ActionButton>
         </p>
       )}
       {notes.map((note) => (
@@ -136,7 +135,7 @@ function Confirm({ plan, select, close, dryRun, planOutOfOrder }: ConfirmProps) 
       {keepsOvertaken && (
         <p class="failure">
           Left alone: {pluralize(kept, 'event')}, because later events of the same group may have been handled.{' '}
-          <ActionButton run={planOutOfOrder}>Include, out of order</ActionButton>
+          <ActionButton run={() => dryRun(action, asked, { outOfOrder: true })}>Include, out of order</ActionButton>
         </p>
       )}
       {overtaken > 0 && !keepsOvertaken && (

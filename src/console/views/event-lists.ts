@@ -45,13 +45,17 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
     // Another system's id can be as short as `17`, and is listed as `<source>/17`.
     const fitsId = (id: string): boolean =>
       wanted.length < MIN_ID_PART ? `/${id}`.endsWith(`/${wanted}`) : contains(id, wanted)
-    const fits = ({ id, type, source, key, group, sequence }: EventLine): boolean =>
-      fitsId(id) || [type, source, key, group && `${group} ${sequence}`].some((name) => contains(name, wanted))
+    const fits = (line: EventLine): boolean =>
+      fitsId(line.id) || searchedNames(line).some((name) => contains(name, wanted))
     const fitting = events.filter(fits).sort(newestFirst)
     if (wanted === '') return fitting
 
     const lookedUp = await Promise.all([findByTimer(system, wanted, events), findByName(system, wanted, events)])
-    const exact = [...lookedUp.flat(), ...fitting.filter(({ id, key }) => id === wanted || key === wanted)]
+    const exact = [
+      ...lookedUp.flat(),
+      ...fitting.filter(({ id, key }) => id === wanted || key === wanted),
+      ...fitting.filter((line) => searchedNames(line).includes(wanted)),
+    ]
     // A listed line knows more about the event's state.
     const listed = new Map(events.map((line) => [line.id, line]))
     return [...new Map([...exact, ...fitting].map((line) => [line.id, listed.get(line.id) ?? line])).values()]
@@ -66,6 +70,10 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   const lines = await withLabels(system, found.slice(0, MAX_LINES))
   const kinds = countKinds([...lines, ...found.slice(MAX_LINES)])
   return { ...searched, events: lines, more, isCut: searched.more, kinds }
+}
+
+function searchedNames({ type, source, key, group, sequence }: EventLine): readonly (string | undefined)[] {
+  return [type, source, key, group, group && `${group} ${sequence}`]
 }
 
 function contains(name: string | undefined, text: string): boolean {

@@ -49,7 +49,7 @@ export async function crashProcess(page: Page, folder: string): Promise<void> {
   await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => process.exit(7))`)
   await banner(page, 'good', 'Nothing needs attention')
 
-  await shop.write({ key: 'order/1' })
+  const id = await shop.write({ key: 'order/1' })
   await banner(page, 'bad', /shop\/ship: its process crashed.*exit code 7/)
   await page.getByRole('row', { name: 'order/1' }).locator('.retrying').waitFor()
   await open(page, 'Retries 1')
@@ -58,5 +58,9 @@ export async function crashProcess(page: Page, folder: string): Promise<void> {
   await page.locator('.steps .failure', { hasText: 'exit code 7' }).waitFor()
   // The ledger learns of a crash only from the next run.
   assert.equal(await page.locator('.steps > li').count(), 1)
-  say('a crash shows before its lease ends')
+
+  await shop.post('discard', { select: { ids: [id] }, retrying: true, reason: 'test data' })
+  await open(page, 'Overview')
+  await banner(page, 'good', 'Nothing needs attention')
+  say('a crash shows before its lease ends, and until its event is resolved')
 }

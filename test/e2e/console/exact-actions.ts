@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import type { Page } from 'playwright-core'
+import { DEV_SYSTEM_PATH } from '../../../src/console/views/dev-system.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
+import { connectLocalAws } from '../../../src/testing/lambda/connection.ts'
 import { serveShop } from './deployed.ts'
-import { examine, open, openShop, press, ROOT, say, shows, stop } from './kit.ts'
+import { checkAll, examine, open, openShop, press, ROOT, say, shows, stop } from './kit.ts'
 
 const FAILS = `on('order.placed', 'ship', ({ data }) => { throw permanentError(data) })`
 /** The first text is a part of the others. */
@@ -35,6 +38,35 @@ export async function takeOneCard(page: Page, folder: string): Promise<void> {
   say("a card's buttons take only the events that it showed")
 }
 
+export async function takeOneHandler(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, `${FAILS}, ${FAILS.replace('ship', 'bill')}`)
+  await shop.write({ data: 'not found' })
+  await open(page, 'Dead letters 2')
+
+  await page.locator('section', { hasText: '1 × shop/ship' }).getByRole('button', { name: 'Discard …' }).click()
+  await page.getByLabel('Reason').fill('test data')
+  await press(page, 'Discard')
+  await page.getByRole('cell', { name: 'shop/ship' }).waitFor({ state: 'detached' })
+  assert.deepEqual(await page.locator('td[data-head=Handler]').allTextContents(), ['shop/bill'])
+  say("a card leaves its event's dead letter in another handler")
+}
+
+export async function spareRedriven(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, FAILS)
+  const id = await shop.write({ data: 'not found' })
+  await shop.write({ data: 'not found' })
+  await open(page, 'Dead letters 2')
+  await shop.post('pause', { name: 'shop/ship' })
+  await shop.post('redrive', { select: { ids: [id] } })
+  await page.locator('td .redriven').waitFor()
+
+  await press(page, 'Discard …')
+  assert.equal(await page.locator('#question').textContent(), 'Give up 1 dead letter?')
+  await press(page, 'Include')
+  await page.locator('#question', { hasText: 'Give up 2' }).waitFor()
+  say('a redriven event, which may still succeed, is discarded only on request')
+}
+
 export async function copyOneCard(page: Page): Promise<void> {
   const fail = on('order.placed', 'ship', ({ data }) => Promise.reject(permanentError(String(data))))
   await using shop = await serveShop(undefined, { handlers: [fail] })
@@ -48,6 +80,60 @@ export async function copyOneCard(page: Page): Promise<void> {
   assert.deepEqual(words.slice(3, -2).sort(), ids.slice(0, 6).sort())
   assert.match((await card(page, 'in stock').locator('code').textContent()) ?? '', /--failure '.*not found in stock'$/)
   say("a card's command takes only that card's events")
+}
+
+const WAITS_LONG = (name: string): string =>
+  `on('order.placed', '${name}', (_, { attempt }) => { if (attempt === 1) throw new Error('down') }, { backoff: { firstSeconds: 300 } })`
+
+export async function retryOneHandler(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, ['ship', 'bill', 'mail'].map(WAITS_LONG).join())
+  const id = await shop.write({})
+  await shop.visit(`/event?id=${id}`)
+  await page.getByRole('button', { name: 'Retry now' }).nth(2).waitFor()
+  const handling = (name: string) => page.locator('.handling', { hasText: `shop/${name}` })
+
+  await handling('mail').getByRole('button', { name: 'Retry now' }).click()
+  await handling('mail').locator('.handled').waitFor()
+  await open(page, 'Retries')
+  await page.locator('section', { hasText: 'shop/bill' }).getByRole('button', { name: 'Retry now' }).click()
+  await shop.visit(`/event?id=${id}`)
+  await handling('bill').locator('.handled').waitFor()
+  assert.equal(await handling('ship').locator('.retrying').count(), 1)
+  say('"Retry now" runs only its own handler')
+}
+
+export async function confirmMoreLosses(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => {})`)
+  const aws = connectLocalAws(Object(await (await fetch(new URL(DEV_SYSTEM_PATH, shop.url))).json()).address)
+  using _ = { [Symbol.dispose]: aws.close }
+
+  /** Without its ledger row, a handled event looks like a lost one. */
+  const lose = async (): Promise<void> => {
+    const id = await shop.write({})
+    await shop.says(`${id.slice(0, 8)} shop/ship`)
+    const TableName = aws.ledgerTable
+    for (const { pk, sk } of (await aws.dynamo.send(new ScanCommand({ TableName }))).Items ?? [])
+      if (pk && sk?.S === 'shop/ship') await aws.dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
+  }
+
+  await open(page, 'Verify')
+  for (const [action, result] of [
+    ['Accept', '2 deliveries accepted'],
+    ['Repair', '2 deliveries sent again'],
+  ] as const) {
+    await lose()
+    await checkAll(page, '1 delivery unaccounted')
+    await press(page, `${action} …`)
+    await page.locator('#question', { hasText: '1 delivery' }).waitFor()
+    await lose()
+    await page.getByLabel('Reason').fill('test data')
+    await press(page, action)
+    await shows(page, 'More has been found')
+    await page.locator('#question', { hasText: '2 deliveries' }).waitFor()
+    await press(page, action)
+    await shows(page, result)
+  }
+  say('Accept and Repair ask again if more was lost after their dialog opened')
 }
 
 export async function useFormsOnce(page: Page, folder: string): Promise<void> {

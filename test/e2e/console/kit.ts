@@ -163,15 +163,18 @@ export async function openShop(page: Page, folder: string, handlers: string, bef
   const dev = await start(['dev', 'shop.js'], folder)
   await page.goto(dev.url)
 
+  const post = async (action: string, input: object): Promise<unknown> => {
+    const { origin, hash } = new URL(dev.url)
+    const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+    return (await fetch(`${origin}/api/${action}`, { method: 'POST', headers, body: JSON.stringify(input) })).json()
+  }
+
   /** Writes an event without the form, so that the page can stay where it is. */
   const write = async (event: object): Promise<string> => {
-    const { origin, hash } = new URL(dev.url)
-    const body = JSON.stringify({ source: 'shop', type: 'order.placed', data: {}, ...event })
-    const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
-    const answer = await (await fetch(`${origin}/api/send`, { method: 'POST', headers, body })).json()
+    const answer = await post('send', { source: 'shop', type: 'order.placed', data: {}, ...event })
     return Object(answer).events?.[0].id ?? assert.fail(JSON.stringify(answer))
   }
   const visit = (path: string): Promise<unknown> => page.goto(new URL(path, dev.url).href)
   const touch = (file: string): Promise<void> => writeFile(join(folder, file), '')
-  return { ...dev, save, touch, write, visit, [Symbol.asyncDispose]: () => stop(dev) }
+  return { ...dev, save, touch, post, write, visit, [Symbol.asyncDispose]: () => stop(dev) }
 }

@@ -8,7 +8,16 @@ import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { hideTab, leadToLog, repairMapping } from './banner.ts'
 import { crashProcess, saveBrokenCode, startBrokenCode } from './broken-code.ts'
-import { copyOneCard, pasteCommand, takeOneCard, useFormsOnce } from './exact-actions.ts'
+import {
+  confirmMoreLosses,
+  copyOneCard,
+  pasteCommand,
+  retryOneHandler,
+  spareRedriven,
+  takeOneCard,
+  takeOneHandler,
+  useFormsOnce,
+} from './exact-actions.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
 import { followEveryLink } from './large-table.ts'
@@ -27,6 +36,7 @@ import {
   findExactName,
   listNames,
   pauseHandler,
+  pauseOneConsumer,
   redriveHeldGroup,
   redriveOvertaken,
   separateOutput,
@@ -65,13 +75,18 @@ const SCENES = [
   hideTab,
   leadToLog,
   takeOneCard,
+  takeOneHandler,
+  spareRedriven,
   copyOneCard,
+  retryOneHandler,
+  confirmMoreLosses,
   useFormsOnce,
   pasteCommand,
   saveBrokenCode,
   startBrokenCode,
   crashProcess,
   pauseHandler,
+  pauseOneConsumer,
   showDeployedPause,
   findExactName,
   listNames,

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { pause } from '../../../src/ops/index.ts'
 import { serveShop } from './deployed.ts'
-import { examine, open, openShop, press, say, shows } from './kit.ts'
+import { examine, open, openShop, press, say, send, shows, start, stop } from './kit.ts'
 
 const figure = (page: Page, text: RegExp): Promise<void> => page.locator('.figure', { hasText: text }).waitFor()
 const handling = (page: Page, name: string) => page.locator('.handling', { hasText: name })
@@ -32,6 +34,30 @@ export async function pauseHandler(page: Page, folder: string): Promise<void> {
   say('a pause shows its waiting events, and the page can set and end it')
 }
 
+export async function pauseOneConsumer(page: Page, folder: string): Promise<void> {
+  for (const name of ['shop', 'mail'])
+    await writeFile(
+      join(folder, `${name}.js`),
+      `import { createConsumer, on } from 'dynamodb-outbox/consumer'
+       let runs = 0
+       export const handler = createConsumer({ name: '${name}', handlers: [on('order.placed', 'count', () => console.log('${name} run', ++runs))] })`,
+    )
+  const dev = await start(['dev', 'shop.js', 'mail.js'], folder)
+  await using _ = { [Symbol.asyncDispose]: () => stop(dev) }
+  await page.goto(dev.url)
+  await page.locator('.verdict.good').waitFor()
+  await send(page, { type: 'order.placed', source: 'shop', key: 'first' })
+  await page.getByRole('row', { name: 'first' }).locator('.handled').waitFor()
+
+  await page.locator('.handler', { hasText: 'shop/count' }).getByRole('button', { name: 'Pause' }).click()
+  await page.locator('.handler .paused').waitFor()
+  await send(page, { type: 'order.placed', key: 'second' })
+  await page.getByRole('row', { name: 'second' }).getByRole('link').click()
+  await handling(page, 'mail/count').getByText('Output').click()
+  assert.equal((await handling(page, 'mail/count').locator('pre').textContent())?.trim(), 'mail run 2')
+  say("a pause leaves another consumer's process running")
+}
+
 export async function showDeployedPause(page: Page): Promise<void> {
   await using shop = await serveShop()
   await pause(shop.world.system, { name: 'shop', by: 'ann' })
@@ -56,18 +82,18 @@ const NAMED = [
   { key: 'unpaid/12', deliverAt: TOMORROW },
 ]
 
+async function search(page: Page, text: string, expected: string): Promise<void> {
+  await page.getByRole('searchbox').fill(text)
+  await press(page, 'Search')
+  await page.waitForFunction(
+    (keys) => [...document.querySelectorAll('td[data-head=Key]')].map((one) => one.textContent).join() === keys,
+    expected,
+  )
+}
+
 async function searchExactly(page: Page): Promise<void> {
-  for (const [exact, partial] of [
-    ['order/1', 'order/10'],
-    ['unpaid/1', 'unpaid/12'],
-  ] as const) {
-    await page.getByRole('searchbox').fill(exact)
-    await press(page, 'Search')
-    await page.waitForFunction(
-      (keys) => [...document.querySelectorAll('td[data-head=Key]')].map((one) => one.textContent).join() === keys,
-      `${exact},${partial}`,
-    )
-  }
+  await search(page, 'order/1', 'order/1,order/10')
+  await search(page, 'unpaid/1', 'unpaid/1,unpaid/12')
 }
 
 export async function findExactName(page: Page, folder: string): Promise<void> {
@@ -80,6 +106,8 @@ export async function findExactName(page: Page, folder: string): Promise<void> {
   await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => {})`)
   for (const event of NAMED) await shop.write(event)
   await searchExactly(page)
+  for (const group of ['ann', 'anna']) await shop.write({ group, key: `of ${group}` })
+  await search(page, 'ann', 'of ann,of anna')
   say('a search lists the exact match first')
 }
 
@@ -154,7 +182,7 @@ export async function redriveHeldGroup(page: Page, folder: string): Promise<void
 }
 
 const GOES_ON = `on('order.placed', 'ship', ({ key }) => {
-  if (key === 'old' && !existsSync('fixed')) throw permanentError('no truck')
+  if (key !== 'new' && !existsSync('fixed')) throw permanentError('no truck')
 }, { onDeadLetter: 'continue' })`
 
 export async function redriveOvertaken(page: Page, folder: string): Promise<void> {
@@ -163,12 +191,15 @@ export async function redriveOvertaken(page: Page, folder: string): Promise<void
   await page.getByRole('row', { name: 'new' }).locator('.handled').waitFor()
   await open(page, 'Dead letters')
 
-  await shop.touch('fixed')
   await press(page, 'Redrive …')
   await shows(page, 'Send 0 dead letters again?')
+  await shop.write({ key: 'late' })
+  await page.locator('td', { hasText: 'late' }).waitFor()
+  await shop.touch('fixed')
   await press(page, 'Include, out of order')
   await shows(page, 'Send 1 dead letter again?')
   await press(page, 'Redrive')
-  await shows(page, 'No dead letters.')
+  await page.getByRole('cell', { name: 'old', exact: true }).waitFor({ state: 'detached' })
+  assert.deepEqual(await page.locator('td[data-head=Key]').allTextContents(), ['late'])
   say('an overtaken dead letter is redriven only on request')
 }
