@@ -33,6 +33,8 @@ type ResolveProps = {
   readonly onTheWay?: readonly string[]
   /** A value of `--failure` that selects the same dead letters as the ids. It keeps a command short. */
   readonly failure?: string | undefined
+  /** Called when the dialog has closed. A screen that does not poll reloads then. */
+  readonly again?: () => Promise<void>
 }
 
 /** A command with more ids does not fit on a few lines. */
@@ -42,7 +44,7 @@ const FEW_IDS = 5
  * Renders the Redrive and Discard buttons, which show a dry run and ask for confirmation. The console is read-only for
  * a deployed system, so there it shows the `redrive` CLI command instead.
  */
-export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps) {
+export function ResolveButtons({ select, onTheWay = [], failure, again }: ResolveProps) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
   if (!isDev) return <RedriveCommand select={select} failure={failure} />
@@ -59,6 +61,7 @@ export function ResolveButtons({ select, onTheWay = [], failure }: ResolveProps)
 
   const close = (): void => {
     plan.value = undefined
+    void again?.()
   }
 
   return (

@@ -58,13 +58,20 @@ export async function spareRedriven(page: Page, folder: string): Promise<void> {
   await open(page, 'Dead letters 2')
   await shop.post('pause', { name: 'shop/ship' })
   await shop.post('redrive', { select: { ids: [id] } })
+  await press(page, 'Refresh')
   await page.locator('td .redriven').waitFor()
 
   await press(page, 'Discard …')
   assert.equal(await page.locator('#question').textContent(), 'Give up 1 dead letter?')
   await press(page, 'Include')
   await page.locator('#question', { hasText: 'Give up 2' }).waitFor()
-  say('a redriven event, which may still succeed, is discarded only on request')
+  await press(page, 'Cancel')
+
+  // Both stay in the list, and no count changes.
+  await press(page, 'Redrive …')
+  await press(page, 'Redrive')
+  await page.locator('td .redriven').nth(1).waitFor()
+  say('a redriven event is listed as such, and is discarded only on request')
 }
 
 export async function copyOneCard(page: Page): Promise<void> {

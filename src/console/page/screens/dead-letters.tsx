@@ -62,6 +62,7 @@ function DeadLetters() {
               group={group}
               items={items ?? []}
               isWholeList={(after ?? next ?? unchecked) === undefined && hidden === 0}
+              again={again}
             />
           ))
         }
@@ -108,10 +109,15 @@ function DeadLetters() {
   )
 }
 
-type KindProps = { readonly group: DeadGroup; readonly items: readonly DeadItem[]; readonly isWholeList: boolean }
+type KindProps = {
+  readonly group: DeadGroup
+  readonly items: readonly DeadItem[]
+  readonly isWholeList: boolean
+  readonly again: () => Promise<void>
+}
 
 /** Shows those of the `items` that share a kind of failure. `group.failure` has ids and numbers removed. */
-function KindOfFailure({ group, items, isWholeList }: KindProps) {
+function KindOfFailure({ group, items, isWholeList, again }: KindProps) {
   const { handler, failure, firstSince, lastSince, example } = group
   const ofHandler = items.filter((item) => item.handler === handler)
   const own = ofHandler.filter((item) => stateNameInListing(item) !== 'parked' && failureKind(item.reason) === failure)
@@ -137,6 +143,7 @@ function KindOfFailure({ group, items, isWholeList }: KindProps) {
         select={{ handler, ids: own.map(({ id }) => id) }}
         onTheWay={onTheWay.map(({ id }) => id)}
         failure={isExactFilter ? failure : undefined}
+        again={again}
       />
     </section>
   )
