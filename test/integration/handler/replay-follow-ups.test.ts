@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
-import { discard, listDeadLetters, redrive, replay } from '../../../src/ops/index.ts'
+import { discard, listDeadLetters, readStatus, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { ANN, fail, openWiredShop, type Run, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
@@ -101,7 +101,7 @@ describe('a handler with `eventsAgain`', () => {
 
   it('has the same manifest as one without it', async () => {
     const versions = []
-    for (const options of [{}, handler]) {
+    for (const options of [{ replayable: false }, handler]) {
       const shop = openShop({ handler: options })
       await shop.order([1])
       expect(JSON.stringify(shop.rows.items())).not.toContain('eventsAgain')
@@ -201,6 +201,14 @@ describe('a replayed commit with items, and with an event that no earlier run ha
     await replayAll(shop)
     await shop.order([3], 'g')
     expect([await shop.listed(), shop.done.at(-1)]).toEqual([['1 dead', '2 dead'], 'pay 3'])
+  })
+
+  it('leaves no held group for `status` to report, even if no event follows', async () => {
+    const shop = openShop()
+    await shop.order([1], 'g')
+    shop.handle = markPaid({ events: [RECEIPT] })
+    await replayAll(shop)
+    expect([await shop.listed(), (await readStatus(shop.direct)).holds]).toEqual([['1 dead'], []])
   })
 
   it('does not hold its group after it was parked behind an ordinary dead letter', async () => {

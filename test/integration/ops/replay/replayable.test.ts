@@ -77,7 +77,11 @@ it("the deployment's declaration overrides that of the version that ran last", a
 
 it('the test kit knows the declaration before the consumer has run', async () => {
   await using aws = await startLocalAws()
-  const handlers = [on('t', 'pay', () => {}), on('t', 'view', () => {}, { replayable: true })]
+  const handlers = [
+    on('t', 'pay', () => {}),
+    on('u', 'pay', () => {}, { replayable: true }),
+    on('t', 'view', () => {}, { replayable: true }),
+  ]
   await aws.deliverTo({ name: 'c', handlers })
   expect(await replay(aws.system(), { ...SOURCE, handlers: ['c/view'] })).toMatchObject({ whole: true })
   await expect(replay(aws.system(), { ...SOURCE, handlers: ['c/view', 'c/pay'] })).rejects.toMatchObject(REFUSAL)
