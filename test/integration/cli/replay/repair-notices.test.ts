@@ -24,13 +24,18 @@ const OPTIONS = { force: true, source: 'shop', handlers: ['shop/pay'], by: 'ann'
 const iso = (at: number): string => new Date(at).toISOString()
 const flat = (text: string): string => text.replace(/\s+/g, ' ')
 
-async function openShop() {
+async function openShop(options: { readonly onDeadLetter?: 'continue' } = {}) {
   const runs: string[] = []
   const errors = new Map<string, Error>()
-  const pay = on('order.placed', 'pay', ({ key = '' }) => {
-    if (errors.has(key)) throw errors.get(key)
-    runs.push(key)
-  })
+  const pay = on(
+    'order.placed',
+    'pay',
+    ({ key = '' }) => {
+      if (errors.has(key)) throw errors.get(key)
+      runs.push(key)
+    },
+    options,
+  )
   const { client } = engine
   const world = await startSystemWithCli(client, { shop: { handlers: [pay, on('order.seen', 'pay-later', () => {})] } })
   const { clock } = world
@@ -622,7 +627,8 @@ describe('--missing', () => {
   })
 
   it('is advised only if it would send an event', async () => {
-    const shop = await openShop()
+    // A held group would make the replay refuse.
+    const shop = await openShop({ onDeadLetter: 'continue' })
     shop.errors.set('2', permanentError('refused'))
     await shop.order(2)
     for (const line of [REPLAY, `${REPLAY} --scan`]) expect((await shop.type(line)).said).not.toContain('--missing')

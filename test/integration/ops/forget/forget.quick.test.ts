@@ -114,7 +114,7 @@ it.each([
   ['a dead letter stored in the ledger and the DLQ', false],
   ['a dead letter stored only in the DLQ', true],
 ])('`forget` of %s reports that its FIFO message is unreachable behind ten others', async (_, withoutLetters) => {
-  const shop = openWiredShop({ withoutLetters })
+  const shop = openWiredShop({ withoutLetters, handler: { onDeadLetter: 'continue' } })
   const ids = await shop.order(upTo(11), 'g')
   const ref = { source: 'shop', key: '11' }
   for (const _ of [1, 2])
@@ -160,7 +160,7 @@ it('`forget` does not erase a different event that has the same key or id', asyn
 })
 
 it('forget finds a dead letter by key or group after its outbox row has expired', async () => {
-  const shop = openWiredShop()
+  const shop = openWiredShop({ handler: { onDeadLetter: 'continue' } })
   await shop.order(['zoë 1'])
   await shop.order([2, 3], 'g')
   await shop.order([4], 'g2')
