@@ -49,11 +49,18 @@ export function forgetCommand(io: Io): Command {
         onProgress: progress.seen,
       }
 
+      let hasBegun = false
+      const onErase = (): void => {
+        hasBegun = true
+      }
       const { report, unerased, trace, warnings } = await withResumption(
         io,
         { systemFlags, takesParked: undelivered === true },
-        (resumption) => forgetAndTrace(system, ref, request, resumption).finally(progress.end),
-      )
+        (resumption) => forgetAndTrace(system, ref, request, resumption, onErase).finally(progress.end),
+      ).catch((error: unknown) => {
+        if (hasBegun && !io.signal.aborted) printToStderr(io, HALFWAY)
+        throw error
+      })
       const unreachable = await trace()
 
       const tally = tallyOf(report)
@@ -123,6 +130,9 @@ export function forgetCommand(io: Io): Command {
     )
   return addConfirmOptions(command)
 }
+
+const HALFWAY =
+  '! The erasure stopped halfway. Some data may be deleted, and some may remain. Fix the error below, and run the command again.'
 
 const ABOUT_TIMERS =
   '! Timers and scheduled events have no group, so --group misses those that a producer wrote. Find them in every source with `search --data --scan --json`. Look up a timer that has fired with `show <source> --timer <name>` too. Then erase each with `forget <id> --related --scan --undelivered`.'

@@ -164,13 +164,15 @@ type ForgetCall = {
  * 2. Erase them from the tables and the DLQs, and resume the groups that their dead letters held.
  * 3. Report what was erased, and where data may remain.
  *
- * A dry run takes the same steps, but never throws for an undelivered event, and gives step 2 no events.
+ * A dry run takes the same steps, but never throws for an undelivered event, and gives step 2 no events. Otherwise
+ * `onErase` is called before step 2.
  */
 export async function forgetAndTrace(
   system: OutboxSystem,
   target: EventRef | GroupRef,
   given: ForgetOptions,
   resumption: Resumption = createResumption(),
+  onErase?: () => void,
 ): Promise<TracedReport> {
   const call = checkCall(system, target, given, resumption)
   const { dryRun, undelivered, signal } = call.options
@@ -182,6 +184,7 @@ export async function forgetAndTrace(
   const recipients = events.some(wasRelayed) ? await readRecipients(call.system) : undefined
   const queuedFor = findQueued(call.system, recipients, events)
 
+  if (!dryRun) onErase?.()
   const erasure = await eraseEvents(call, dryRun ? [] : events, selection.reused)
 
   const remains = await listRemnants(call, selection, erasure)

@@ -75,6 +75,7 @@ export async function pause(system: OutboxSystem, given: PauseOptions): Promise<
 
   const { fitting, ...found } = await findPauseLedgers(checked, name)
   const pauses: PauseState[] = []
+  const writes: (() => Promise<unknown>)[] = []
   const warnings = [...(found.warnings ?? [])]
   for (const ledger of fitting) {
     const consumer = consumerOf(checked, { ledger, name })
@@ -85,8 +86,11 @@ export async function pause(system: OutboxSystem, given: PauseOptions): Promise<
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
     const operator = { by, since, ...omitUndefined({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
-    if (!dryRun) await setPause(ledger, name, operator)
+    writes.push(() => setPause(ledger, name, operator))
   }
+
+  // Write only after all reads, so that a denied read does not leave the name paused in some ledgers only.
+  if (!dryRun) for (const write of writes) await write()
 
   return { pauses, ...found, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
 }

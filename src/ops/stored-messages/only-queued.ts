@@ -1,6 +1,7 @@
 import { valuesOf } from '../one-or-many.ts'
 import { countAllMessages } from '../store/sqs-queues.ts'
 import type { OutboxSystem } from '../system.ts'
+import { ignoreUnlessRequired } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 
 /**
@@ -12,7 +13,7 @@ export type OnlyQueued = { readonly consumer: string; readonly messages: number 
 /**
  * Estimates how many queued messages have no ledger row: each queue's depth, minus its events in `rows`. Checks the
  * queues of the given handlers, or all queues if a handler matches no known consumer. Queues that cannot be read are
- * omitted.
+ * omitted, unless the operation requires the read.
  */
 export async function readOnlyQueued(
   system: OutboxSystem,
@@ -24,7 +25,7 @@ export async function readOnlyQueued(
   const queues = new Map(consumers.map(({ queueUrl, name }) => [queueUrl, name]))
 
   const read = async ([queueUrl, consumer]: readonly [string, string]): Promise<OnlyQueued> => {
-    const queued = await countAllMessages(system.sqs, queueUrl).catch(() => 0)
+    const queued = (await countAllMessages(system.sqs, queueUrl).catch(ignoreUnlessRequired)) ?? 0
     const own = rows.filter((row) => (consumerOf(system, { name: row.handler })?.queueUrl ?? queueUrl) === queueUrl)
     return { consumer, messages: queued - new Set(own.map(({ id }) => id)).size }
   }

@@ -2,7 +2,7 @@ import { DeleteItemCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { on, permanentError } from '../../../src/consumer/index.ts'
-import { discard, forget, pause, readStatus, redrive, replay, verify } from '../../../src/ops/index.ts'
+import { discard, discardRelated, forget, pause, readStatus, redrive, replay, verify } from '../../../src/ops/index.ts'
 import { judgeFindings } from '../../../src/ops/verify/format-findings.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY, HOUR } from '../../support/durations.ts'
@@ -125,14 +125,21 @@ describe('a command that changes data refuses if a read is denied', () => {
     [REPLAY, /^BatchGetItem.*"shop-/, 'dynamodb:BatchGetItem on table shop-'],
     [REPLAY, /"IndexName":"open"/, 'dynamodb:Query on index `open` of table shop-'],
     ['redrive ID --yes', /^Query.*"shop-/, 'dynamodb:Query on table shop-'],
+    ['redrive PREFIX --yes', /^Scan.*"shop-/, 'dynamodb:Scan on table shop-'],
     ['discard ID --reason test --yes', /^Query.*"shop-/, 'dynamodb:Query on table shop-'],
     ['forget shop --group g --yes', /^Scan.*"shop-/, 'dynamodb:Scan on table shop-'],
+    [
+      'discard --handler shop/pay --retrying --reason test --yes',
+      /^GetQueueAttributes.*shop\.fifo/,
+      'on queue shop.fifo',
+    ],
     ['pause shop/pay --yes', /^GetQueueAttributes/, 'sqs:GetQueueAttributes on queue shop.fifo'],
     ['verify --repair --yes', /^Query.*"shop-/, 'dynamodb:Query on table shop-'],
   ])('%s, without %s', async (command, request, permission) => {
     const { type, order, scan, ledger, queue } = await openShop()
     await order('fine', 'g')
-    const line = command.replace('ID', await order('fail'))
+    const id = await order('fail')
+    const line = command.replace('PREFIX', id.slice(0, 8)).replace('ID', id)
     const before = await scan(ledger.tableName)
 
     const allow = refuse(request)
@@ -141,6 +148,40 @@ describe('a command that changes data refuses if a read is denied', () => {
     expect(await scan(ledger.tableName)).toEqual(before)
     expect(queue.receive(1)).toEqual([])
     expect((await type(line)).code).toBe(EXIT.ok)
+  })
+
+  it('`forget` says if it has already erased something, and a second run finishes', async () => {
+    const { type, order, search } = await openShop()
+    const line = `forget ${await order('fail')} --yes`
+
+    const allowLedger = refuse(/^Query.*"shop-/)
+    expect(await type(line)).toMatchObject({ code: EXIT.refused, said: expect.not.stringContaining('halfway') })
+    allowLedger()
+
+    const allowQueue = refuse(/^ReceiveMessage/)
+    expect(await type(line)).toMatchObject({
+      code: EXIT.refused,
+      said: expect.stringMatching(/stopped halfway.* sqs:ReceiveMessage/),
+    })
+    allowQueue()
+    expect(await search('fail')).toHaveLength(1)
+
+    expect((await type(line)).code).toBe(EXIT.ok)
+    expect(await search('fail')).toEqual([])
+  })
+
+  it('`pause` changes no ledger if it may read only the first', async () => {
+    const { system, scan, ledger } = await openShop()
+    const other = await openShop()
+    const workers = { ...system, consumers: [], ledgerTables: [ledger.tableName, other.ledger.tableName] }
+    const pauseAll = () => pause(workers, { ...WHY, name: 'unknown' })
+    const before = await scan(ledger.tableName)
+
+    const allow = refuse(new RegExp(`^Query(?=.*"pause").*"${other.ledger.tableName}"`))
+    await expect(pauseAll()).rejects.toThrow(/^Missing permission/)
+    allow()
+    expect(await scan(ledger.tableName)).toEqual(before)
+    expect((await pauseAll()).pauses).toHaveLength(2)
   })
 
   it('so does the library, while a plain `verify` says what it has skipped', async () => {
@@ -152,6 +193,7 @@ describe('a command that changes data refuses if a read is denied', () => {
       () => replay(system, { ...WHY, source: 'shop', handlers: ['shop/pay'], onEstimate }),
       () => redrive(system, { ...WHY, select: { all: true } }),
       () => discard(system, { ...WHY, select: { all: true } }),
+      () => discardRelated(system, { id }, WHY),
       () => forget(system, { id }, WHY),
       () => pause(system, { ...WHY, name: 'shop/pay' }),
       () => verify(system, { accept: WHY, onEstimate }),
@@ -165,6 +207,22 @@ describe('a command that changes data refuses if a read is denied', () => {
       unchecked: [expect.any(String)],
     })
   })
+})
+
+it('a blank list of ids, as from "$(cat ids.txt)", selects nothing', async () => {
+  const { order, where, scan, ledger, queue } = await openShop()
+  await order('fine')
+  await order('fail')
+  const before = await scan(ledger.tableName)
+
+  for (const line of ['redrive', 'discard', 'discard --related', 'discard --unfinished', 'replay'])
+    for (const ids of ['', ' \r\n', '""']) {
+      const flags = ['--handler', 'shop/pay', '--reason', 'test', '--yes', ...where]
+      const [name = '', ...scope] = line.split(' ')
+      expect((await runCommand([name, ids, ...scope, ...flags])).code, `${line} ${ids}`).not.toBe(EXIT.ok)
+    }
+  expect(await scan(ledger.tableName)).toEqual(before)
+  expect(queue.receive(1)).toEqual([])
 })
 
 it('`verify` is not ok an hour after a purge', async () => {
