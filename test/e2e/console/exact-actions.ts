@@ -123,6 +123,8 @@ export async function confirmMoreLosses(page: Page, folder: string): Promise<voi
       if (pk && sk?.S === 'shop/ship') await aws.dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
   }
 
+  // A check cannot follow an event that was sent before the code had loaded.
+  await shows(page, 'takes order.placed')
   await open(page, 'Verify')
   for (const [action, result] of [
     ['Accept', '2 deliveries accepted'],
