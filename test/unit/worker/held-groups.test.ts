@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
 import { discard, forget, redrive } from '../../../src/ops/index.ts'
+import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
-import { MINUTE } from '../../support/durations.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, precededBy, readsIndex } from '../../support/faults/wire.ts'
 import { openHeldPrices } from '../../support/setups/held-prices.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
@@ -132,6 +133,72 @@ it.each([
   await worker.stop()
   expect(kit.runs).toEqual(['ship g1', 'mail g1', ...(isHeld ? [] : ['ship g2', 'mail g2'])])
   expect(kit.row('g1')?.['failure']?.S).toMatch(isHeld ? /^shop\/ship/ : /^shop\/mail/)
+})
+
+describe("a dead letter of a handler with 'continue'", () => {
+  /** `mail` gives up `g1`, and `second` fails on `g2`. */
+  const failTwice = async (second: 'mail' | 'ship', error = permanentError('no') as Error) => {
+    const kit = openWiredWorkers()
+    await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+    const act = (name: string, data: unknown): unknown =>
+      data === 'g1' ? name === 'mail' && fail() : name === second && Promise.reject(error)
+    const worker = kit.start([
+      kit.handler('ship', ({ data }) => act('ship', data)),
+      kit.handler('mail', ({ data }) => act('mail', data), { onDeadLetter: 'continue' }),
+    ])
+    await kit.pass(SOON)
+    await worker.stop()
+    return kit
+  }
+  const ALL = { by: 'ann', select: { all: true } } as const
+
+  it.each([
+    ['is a dead letter', permanentError('no')],
+    ['is being retried', new Error('later')],
+  ])('is overtaken by a later event that it has finished, and that %s of another handler', async (_, error) => {
+    const kit = await failTwice('ship', error)
+    expect(await kit.answered(redrive(kit.system, ALL))).toMatchObject({ done: 0 })
+    expect(kit.isDead('g1')).toBe(true)
+    await kit.answered(redrive(kit.system, { ...ALL, outOfOrder: true }))
+    expect(kit.isDead('g1')).toBe(false)
+  })
+
+  it('is overtaken by a later event that it has finished, and that was then discarded', async () => {
+    const kit = await failTwice('ship')
+    const discarding = discard(kit.system, { by: 'ann', reason: 'wrong', select: { handler: 'shop/ship' } })
+    expect(await kit.answered(discarding)).toMatchObject({ done: 1 })
+    expect(await kit.answered(redrive(kit.system, ALL))).toMatchObject({ done: 0, kept: 1 })
+  })
+
+  it('is not overtaken by a later event that only other handlers have finished', async () => {
+    const kit = await failTwice('mail')
+    expect(await kit.answered(redrive(kit.system, ALL))).toMatchObject({ done: 2, kept: 0 })
+  })
+})
+
+it('the metric of the alarm on dead rows stays above zero for as long as a group is held', async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+  const { client, tableName, clock, logger, telemetry } = kit.shared
+  const to = createSqsPublisher({ client: kit.system.sqs, queueUrl: 'http://127.0.0.1/000000000000/shop.fifo' })
+  const sweep = createSweeper({ client, tableName, clock, logger, telemetry, routes: [{ to }] })
+  const deadRowsAfter = async (ms: number): Promise<number | undefined> => {
+    await clock.advance(ms)
+    const worker = kit.start([kit.handler('h', ({ data }) => data === 'g1' && fail())])
+    await kit.pass(SOON)
+    await worker.stop()
+    kit.counts.clear()
+    await kit.answered(sweep({}, { getRemainingTimeInMillis: () => MINUTE }))
+    return kit.counts.get('deadRowsTotal')
+  }
+
+  for (const ms of [0, 15 * DAY, 100 * DAY]) expect(await deadRowsAfter(ms)).toBe(1)
+  expect(kit.runs).toEqual(['h g1'])
+  expect(kit.row('g1')).not.toHaveProperty('expires')
+
+  await kit.answered(discard(kit.system, { by: 'ann', reason: 'wrong', select: { all: true } }))
+  expect(await deadRowsAfter(15 * MINUTE)).toBe(0)
+  expect(kit.runs).toEqual(['h g1', 'h g2'])
 })
 
 it("a redrive releases a group whose handler now says 'continue'", async () => {
