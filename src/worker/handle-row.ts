@@ -46,6 +46,7 @@ const LEDGER_MS = 30_000
 
 export type WorkerDependencies = WorkerTable & {
   readonly registry: VersionedRegistry
+  readonly formerName: string | undefined
   /** Aborts when the worker is shutting down, so that no more handlers may start. */
   readonly stop: AbortSignal
   /** Whether the worker is at its concurrency limit, and another event is waiting to run. */
@@ -85,7 +86,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
     const life = rerun?.round ?? event?.life
     const plan = (content: DecodedBody): readonly Job[] =>
       planJobs({ content, ...(rerun && { rerun }) }, worker.registry)
-    const jobs = plan(content).filter(({ name }) => !row.accepted.has(name))
+    const jobs = plan(content).filter(({ name }) => !hasFinished(worker, row, name))
     const open = { row, id, event, life, jobs }
 
     const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
@@ -134,6 +135,11 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
 
     return settle(worker, open, ends, isOwner)
   }
+}
+
+/** Whether the row lists a handler as finished, under the worker's name or its former one. */
+function hasFinished({ registry, formerName }: WorkerDependencies, { accepted }: PendingRow, name: string): boolean {
+  return accepted.has(name) || (formerName !== undefined && accepted.has(formerName + name.slice(registry.name.length)))
 }
 
 /**

@@ -21,19 +21,23 @@ const UNCHECKED = 'cannot check whether another worker owns this source; allow d
 
 /**
  * Makes a worker the owner of its source. Throws `INVALID_SETTING` if another name owns it. While the ledger is
- * unavailable, it tries again until `stop` aborts.
+ * unavailable, it tries again until `stop` aborts. Returns false if the name could not be checked.
  */
-export async function takeSource(table: WorkerTable, names: Names, stop: AbortSignal): Promise<void> {
+export async function takeSource(table: WorkerTable, names: Names, stop: AbortSignal): Promise<boolean> {
   for (let tries = 1; !stop.aborted; tries += 1) {
     const swap = await swapName(table, names, WORKER_TIMEOUT_MS)
     if (swap.status === 'refused') throw ownedByAnother(table.source, names.name, swap.previous)
-    if (swap.status !== 'unavailable') return
+    if (swap.status !== 'unavailable') return true
     // A worker can handle events without this permission.
-    if (wasDenied(swap)) return table.logger.warn(UNCHECKED, { worker: names.name })
+    if (wasDenied(swap)) {
+      table.logger.warn(UNCHECKED, { worker: names.name })
+      return false
+    }
 
     reportUnavailable(table, swap, {})
     await table.clock.sleep(retryBackoff(tries, BACKOFF) * 1000, stop).catch(() => {})
   }
+  return false
 }
 
 /** Warns if a claimer competes with another claimer, or with a worker other than its consumer. Never rejects. */

@@ -24,8 +24,8 @@ export type WorkerOptions = TableOptions & {
    */
   readonly name: string
   /**
-   * To rename a worker, set this to its previous `name`. The worker then takes over the source. An unfinished event
-   * runs again in all handlers, because their full names change.
+   * To rename a worker, set this to its previous `name`. The worker then takes over the source, and runs no handler
+   * again that has finished an event under that name. Stop the old workers first, or both names can run one event.
    */
   readonly formerName?: string
   /** At least one handler, created with `on`. All workers of a source must have the same handlers. */
@@ -93,7 +93,7 @@ const MAX_DOUBLINGS = 14
  * resolves when all running handlers have ended or run out of time.
  *
  * Attempts, retries and order work as in `createConsumer`. During an outage, it waits and tries again. It only rejects
- * with `INVALID_SETTING`, at the start: for a wrong option, or if a worker with another name owns the source.
+ * with `INVALID_SETTING`, before its first event: for a wrong option, or if another name owns the source.
  *
  * @example
  * import { on } from 'dynamodb-outbox/consumer'
@@ -137,6 +137,7 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
   const { name, handlers, ignore, around, maxDepth } = options
   const handle = createRowHandler({
     ...table,
+    formerName: options.formerName,
     isWanted,
     onTurn,
     outbox,
@@ -182,7 +183,7 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
     return fresh
   }
 
-  await takeSource(table, options, signal)
+  let needsNameCheck = !(await takeSource(table, options, signal))
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
   let counts = stalls.takeCounts()
@@ -191,6 +192,11 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
     // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const { work, isCatchingUp } = await table.poller.poll(run, isStuck(counts) || hasTurns())
+    if (needsNameCheck && work.length > 0) {
+      // A new role can be denied everything at first. It can read the outbox now, so its policy has arrived.
+      needsNameCheck = false
+      await takeSource(table, options, signal)
+    }
     const fresh = await startDue(work)
 
     counts = stalls.takeCounts()

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../src/consumer/index.ts'
 import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
+import { redrive } from '../../../src/ops/index.ts'
 import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
@@ -92,6 +94,34 @@ it('a renamed worker takes over with `formerName`, and its former name is then r
   expect(kit.runs).toEqual(['send 1'])
   expect(await tryToStart(kit, { name: 'post' })).toBeUndefined()
   expect(await tryToStart(kit, { name: 'mail' })).toMatchObject({ code: 'INVALID_SETTING' })
+})
+
+it('a renamed worker runs no handler again that has finished an event under the former name', async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ group: 'g', data: 'g1' }, { group: 'g', data: 'g2' })
+  const failing = kit.handler('send', () => Promise.reject(permanentError('no')))
+  const mail = kit.start([kit.handler('charge'), failing], { name: 'mail' })
+  await kit.until(() => kit.isDead('g1'))
+  await mail.stop()
+
+  const post = kit.start([kit.handler('charge'), kit.handler('send')], { name: 'post', formerName: 'mail' })
+  await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true } }))
+  await kit.drain()
+  await post.stop()
+  expect(kit.runs).toEqual(['charge g1', 'send g1', 'send g1', 'charge g2', 'send g2'])
+})
+
+it('a second name is refused if its role is denied everything at first', async () => {
+  const kit = openWiredWorkers()
+  await tryToStart(kit, { name: 'mail' })
+  await kit.write({ data: 1 })
+  const policyArrives = kit.clock.now() + 10_000
+  kit.wire.always(() => kit.clock.now() < policyArrives, refused('AccessDeniedException'))
+
+  const refusal = kit.start([kit.handler('h')], { name: 'billing' }).ended.catch((error) => error)
+  await kit.pass(MINUTE)
+  expect(kit.runs).toEqual([])
+  expect(await refusal).toMatchObject({ code: 'INVALID_SETTING' })
 })
 
 it.each(['', 'mail/send', 7])('`formerName` cannot be %j', async (formerName) => {
