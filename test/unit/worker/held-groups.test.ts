@@ -4,8 +4,10 @@ import { discard, forget, redrive } from '../../../src/ops/index.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import { asks, precededBy, readsIndex } from '../../support/faults/wire.ts'
+import { asks, precededBy, readsIndex, refused } from '../../support/faults/wire.ts'
+import { deadRow, orderedRow } from '../../support/outbox-rows.ts'
 import { openHeldPrices } from '../../support/setups/held-prices.ts'
+import { createRelayWorld } from '../../support/setups/relay-world.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
 
@@ -38,6 +40,17 @@ describe.each(['worker', 'claimer'] as const)('a dead letter of a %s', (runner) 
     const shop = await openHeldPrices({ runner })
     await shop.answered(redrive(shop.system, shop.select('p2')))
     await shop.pass(6 * MINUTE)
+    expect([shop.isDead('p2'), shop.saved]).toEqual([true, ['p1']])
+  })
+
+  it('holds its group if only the second write makes the row dead', async () => {
+    const shop = await openHeldPrices({ runner })
+    const makesDead = asks('UpdateItem', '#holds')
+    const before = shop.wire.requests.filter(makesDead).length
+    shop.wire.once(makesDead, refused())
+    await shop.answered(redrive(shop.system, shop.select('p2')))
+    await shop.pass(MINUTE)
+    expect(shop.wire.requests.filter(makesDead)).toHaveLength(before + 2)
     expect([shop.isDead('p2'), shop.saved]).toEqual([true, ['p1']])
   })
 
@@ -211,6 +224,15 @@ it("a redrive releases a group whose handler now says 'continue'", async () => {
     await worker.stop()
   }
   expect(kit.runs).toEqual(['h g1', 'h g1', 'h g2'])
+})
+
+it("the relay does not wait behind a worker's dead letter", async () => {
+  const world = createRelayWorld()
+  world.store.put({ ...deadRow(orderedRow('g', 1)), holds: { BOOL: true } })
+  world.store.put(orderedRow('g', 2))
+  await world.clock.advance(10 * MINUTE)
+  await world.sweep()
+  expect(world.counts.get('relayed')).toBe(1)
 })
 
 it('an event that reaches no handler holds nothing', async () => {
