@@ -4,6 +4,7 @@ import { briefFault } from './brief-fault.ts'
 import { perMillion, perMonth } from './dollars.ts'
 import { batchRequests, busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
 import { readWiring } from './wiring.ts'
+import { besideWaitingGroups, healthyWorker } from './workers.ts'
 
 /** What a user on AWS waits for and pays, in virtual time. docs/reference/performance.md says what is assumed. */
 export const measureScenarios: Part = async (say) => {
@@ -104,6 +105,19 @@ export const measureScenarios: Part = async (say) => {
       peer: peerFault.healthySeconds,
       atMost: 5,
     })
+  }
+
+  say('a worker')
+  add('workerRequests', 'healthy worker: requests for an event', await healthyWorker(), { atMost: 1.52 })
+  for (const groups of [100, 1000]) {
+    const [held, retried] = [await besideWaitingGroups(groups, 'held'), await besideWaitingGroups(groups, 'retried')]
+    add(`held${groups}RequestsPerSecond`, `${groups} held groups: idle requests a second`, held.requestsPerSecond, {
+      atMost: retried.requestsPerSecond,
+    })
+    add(`retried${groups}RequestsPerSecond`, '  if they are in a long retry', retried.requestsPerSecond)
+    // An idle worker polls every 5 s, so an event waits for half of that on average.
+    add(`held${groups}WaitMs`, `${groups} held groups: mean wait of other events, ms`, held.waitMs, { atMost: 2500 })
+    add(`retried${groups}WaitMs`, '  if they are in a long retry', retried.waitMs)
   }
 
   say('dollars')
