@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { discard, type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
-import { DAY, MINUTE } from '../../../support/durations.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { CONTINUE, openGroupedShop, type Spec } from '../../../support/setups/grouped-shop.ts'
 import { ANN, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
@@ -125,6 +125,18 @@ describe('a dead letter that its handler has gone past', () => {
     expect(await redrive(shop.system, { ...ANN, select: { all: true }, outOfOrder: true })).toMatchObject({ done: 1 })
     await shop.run()
     expect(shop.done).toEqual(['pay 2', 'pay 1'])
+  })
+
+  it('is not kept while it is already being tried again', async () => {
+    const shop = openWiredShop({ handler: { ...CONTINUE, maxAttempts: 2, backoff: { firstSeconds: 600 } } })
+    const all = { ...ANN, select: { all: true as const } }
+    shop.failOnly('pay 1')
+    await shop.order([1, 2], 'g')
+    await shop.run(HOUR)
+    await redrive(shop.system, { ...all, outOfOrder: true })
+    await shop.run()
+    expect(await shop.listed()).toEqual(['1 retrying'])
+    expect(await redrive(shop.system, { ...all, dryRun: true })).toMatchObject({ planned: 1, kept: 0 })
   })
 
   it('is kept under a new name that has gone on', async () => {

@@ -50,6 +50,20 @@ it("a dry run of `verify --repair` names the dead letter that blocks a lost even
   expect((await world.check(PLAN)).overtaken).toMatchObject([{ group: 'g', blockedBy }])
 })
 
+it.each([
+  ['names', {}, { handler: 'shop/pay', state: 'dead' }],
+  ["ignores, for a handler with 'continue',", { onDeadLetter: 'continue' }, undefined],
+] as const)("`verify --repair` %s another handler's dead letter that holds the group", async (_, options, expected) => {
+  const { handler, refusing } = createRecorder()
+  const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('ship', 'order.paid', options)] } })
+  refusing.add('pay 1')
+  const id = await world.deliver({ key: '1', group: 'g' })
+  await world.lose({ key: '2', type: 'order.paid', group: 'g' })
+  await world.deliver({ key: '3', type: 'order.paid', group: 'g' })
+  const { overtaken = [] } = await world.check(PLAN)
+  expect(overtaken.map(({ blockedBy }) => blockedBy)).toEqual([expected && { id, ...expected }])
+})
+
 it('`verify --repair` warns if the resent event will wait behind an event postponed by `retryLater`', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
   const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
