@@ -3,8 +3,9 @@ import { z } from 'zod'
 import { createLedger, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
-import { discard, type OutboxSystem, redrive } from '../../../src/ops/index.ts'
+import { discard, type OutboxSystem, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { asks, followedBy } from '../../support/faults/wire.ts'
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
@@ -112,6 +113,35 @@ describe('by default, a dead letter holds its group', () => {
   })
 })
 
+describe("a redelivery does not rest on the batch's read of the holds", () => {
+  it('if the process that had it before stores its dead letter after that read', async () => {
+    const shop = openWiredShop()
+    const [failing, fails] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    shop.handle = async (run) => {
+      if (run.event.key !== '1') return
+      failing.resolve()
+      await fails.promise
+      fail(run)
+    }
+    await shop.write({ key: '1', group: 'g' })
+    await shop.relayPending()
+    const late = shop.deliver()
+    await failing.promise
+
+    await shop.write({ key: '2', group: 'g' })
+    await shop.relayPending()
+    shop.skip(HOUR)
+    shop.deploy()
+    const finishLate = (): Promise<boolean> => {
+      fails.resolve()
+      return late
+    }
+    shop.consumer.once(asks('BatchGetItem', '! hold'), followedBy(finishLate))
+    await shop.run(HOUR)
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+  })
+})
+
 describe('by default, a dead letter holds nothing', () => {
   it('on a standard queue', async () => {
     const { shop } = await openHeld(2, { fifo: false })
@@ -189,6 +219,28 @@ describe('a held group is released', () => {
     await expectNothingLeft(shop)
     expect(doneBy(shop, 'pay')).toEqual(upTo(5))
   })
+
+  it.each(['nothing', 'a discard of the last event', 'a replay of an earlier event'])(
+    'without an older dead letter that has failed again, after %s',
+    async (change) => {
+      const shop = openWiredShop({ handler: CONTINUE })
+      shop.failOnly('pay 2', 'pay 3')
+      const [first, second] = await shop.order([1, 2], 'g')
+      shop.deploy({ handler: {} })
+      const [third, , fifth] = await shop.order([3, 4, 5], 'g')
+      if (change.includes('discard')) await discard(shop.system, { ...WHY, parked: true, select: { ids: [fifth] } })
+      if (change.includes('replay')) await replay(shop.system, { ...ANN, events: [{ id: first }], consumer: 'c', handlers: ['c/pay'] })
+      await redrive(shop.system, { ...ANN, select: { ids: [second] }, outOfOrder: true })
+      await shop.run()
+      expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 2'])
+
+      shop.fix()
+      await redrive(shop.system, { ...ANN, select: { ids: [third] } })
+      await shop.run()
+      await shop.order([6], 'g')
+      expect(await shop.listed()).toEqual(['2 dead'])
+    },
+  )
 
   it('only once an event that is dead in two handlers is resolved in both, but either runs first', async () => {
     const shop = openWiredShop({ names: ['mail', 'ship'] })
