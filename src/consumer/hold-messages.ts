@@ -1,3 +1,4 @@
+import type { Clock } from '../base/clock.ts'
 import { sha256 } from '../event/event.ts'
 import type { Hold } from '../ledger/format/items.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
@@ -40,7 +41,7 @@ export async function keepAlarmOn(
  * letter like any other, so hand-overs cannot go on without progress.
  */
 export async function handOver(
-  { queue, logger }: ConsumerDependencies,
+  { queue, logger, clock }: ConsumerDependencies,
   inFlight: Letter,
   hold: Hold,
   { id, name, round, attempts }: LedgerRow,
@@ -53,10 +54,21 @@ export async function handOver(
     groupId: inFlight.groupId,
     deduplicationId: sha256(`${inFlight.messageId} ${id} ${name}`),
     attributes: rerunAttributes(letter, { round, handlers: [name], attempts, id }),
+    traceHeader: newTrace(clock),
   })
   if (sent?.status === 'failed') {
     const warning = 'parked events need a new message; allow sqs:SendMessage on the queue of the consumer'
     logger.warn(warning, { eventId: id, handler: name, reason: sent.reason })
   }
   return sent?.status === 'sent'
+}
+
+/**
+ * Returns the header of a new X-Ray trace. Lambda counts invocations in the header that a message inherits, and stops
+ * a chain of about 16 as a recursive loop. A release can need more hand-overs, and is no loop, because each needs progress.
+ */
+function newTrace(clock: Clock): string {
+  return `Root=1-${Math.floor(clock.now() / 1000)
+    .toString(16)
+    .padStart(8, '0')}-${sha256(clock.id()).slice(0, 24)}`
 }

@@ -41,8 +41,14 @@ export type ConsumerQueue = {
   readonly deadLetter: (copy: DeadLetterCopy) => Promise<DeadLetterOutcome>
   /** Whether the dead-letter queue has a message, so that its alarm is on. False if SQS does not tell. */
   readonly hasDeadLetters?: () => Promise<boolean>
-  /** Sends a parked event to the consumer's own FIFO queue. Without this method, a long release needs another redrive. */
-  readonly send?: (queueArn: string, message: DeadLetterCopy) => Promise<DeadLetterOutcome>
+  /**
+   * Sends a parked event to the consumer's own FIFO queue, with `traceHeader` as its system attribute `AWSTraceHeader`.
+   * Without this method, a long release needs another redrive.
+   */
+  readonly send?: (
+    queueArn: string,
+    message: DeadLetterCopy & { readonly traceHeader: string },
+  ) => Promise<DeadLetterOutcome>
 }
 
 export type VisibilityEntry = {

@@ -79,7 +79,7 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
     }
   }
 
-  const sendTo = async (QueueUrl: string, message: DeadLetterCopy): Promise<DeadLetterOutcome> => {
+  const sendTo = async (QueueUrl: string, message: DeadLetterCopy, trace?: string): Promise<DeadLetterOutcome> => {
     const { body, groupId, deduplicationId, attributes } = message
     try {
       await client.send(
@@ -88,6 +88,7 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
           MessageBody: body,
           MessageAttributes: toAttributes(attributes),
           ...(isFifo(QueueUrl) ? { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId } : {}),
+          ...(trace && { MessageSystemAttributes: { AWSTraceHeader: { DataType: 'String', StringValue: trace } } }),
         }),
       )
       return { status: 'sent' }
@@ -120,7 +121,7 @@ export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
         return false
       }
     },
-    send: (queueArn, message) => sendTo(urlOf(queueArn), message),
+    send: (queueArn, message) => sendTo(urlOf(queueArn), message, message.traceHeader),
   }
 }
 

@@ -70,6 +70,14 @@ describe('a release that outlasts its message', () => {
     expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
   })
 
+  it('begins a new trace with that message, so that Lambda sees no recursive loop', async () => {
+    const shop = await openWorn('receives')
+    await shop.run(HOUR)
+    const sent = shop.consumer.requests.filter(asks('SendMessage', `${shop.queue.url}"`))
+    const header = { DataType: 'String', StringValue: expect.stringMatching(/^Root=1-[\da-f]{8}-[\da-f]{24}$/) }
+    expect(sent).toMatchObject([{ input: { MessageSystemAttributes: { AWSTraceHeader: header } } }])
+  })
+
   it('stops with a dead letter, and names the permission, if the role may not send to its own queue', async () => {
     const shop = await openWorn('receives')
     shop.consumer.always(asks('SendMessage', `${shop.queue.url}"`), refused('AccessDenied'))
