@@ -411,6 +411,22 @@ describe('in isolation', () => {
     expect(shop.rows().map(stateOf)).toEqual([state])
   })
 
+  it('a holding dead letter that cannot be completed in those 4 s keeps its message until the ledger is faster', async () => {
+    const shop = openShop({ functionMs: 4000, crashesOnce: true, handle: never, options: { maxAttempts: 2 } })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble(EVERY_REQUEST(600))
+    await shop.pass(2 * MINUTE)
+    expect(shop.queue.depth().visible + shop.queue.depth().invisible).toBe(1)
+
+    const runs = shop.runs.length
+    shop.stopFaults()
+    await shop.settle()
+    expect(shop.rows().map(stateOf)).toEqual(['dead'])
+    expect(shop.deadLetters.depth().visible).toBe(1)
+    expect(shop.runs).toHaveLength(runs)
+  })
+
   it('a handler that throws retryLater at its deadline still has its reason stored', async () => {
     const handle = ({ sleepUntil }: Run) =>
       sleepUntil(29_100).then(() => Promise.reject(retryLater({ seconds: 600, reason: 'mail is down' })))
