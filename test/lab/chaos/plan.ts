@@ -41,8 +41,9 @@ export const RETRIED = 'retried-'
 
 /** Events of this source are of the type `task`, and go to the workers, which have the same name. */
 export const WORKER_SOURCE = 'desk'
-/** This handler holds a group behind its dead letter. */
+/** These two share the hold of a group: the first says `'hold'`, and the second has the default. All others continue. */
 export const HOLDING: HandlerName = 'main/apply'
+export const HOLDING_BY_DEFAULT: HandlerName = 'main/notify'
 /** For a quarter of their events, these handlers write a page before their effect. */
 export const PAGING: ReadonlySet<string> = new Set<HandlerName>(['side/mirror', 'desk/copy'])
 export const hasPage = (handler: string, id: string): boolean => PAGING.has(handler) && /^[0-3]/.test(id)

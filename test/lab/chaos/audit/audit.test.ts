@@ -126,7 +126,17 @@ describe('The audit of a correct chaos run', () => {
       'if an event that the relay dead-lettered is handled out of order',
       { ...passed, rows: changed(rows, pair, { redrives: 1 }) },
     ],
-    ['if a redriven dead letter is handled out of order', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
+    [
+      'if a redriven dead letter of a handler that continues is handled out of order',
+      { effects: changed(effects, follow, { late: true }), entries: changed(entries, follow, { round: 1 }) },
+    ],
+    [
+      'if a dead letter that the role could not store is handled out of order',
+      {
+        entries: changed(entries, pair, { round: 1 }),
+        journal: [...passed.journal, { kind: 'store denied', id: pair.id, handler: 'main/notify' }],
+      },
+    ],
     [
       'if a discarded event was never handled',
       { effects: without(effects, note), ...withLines({ kind: 'giving up', act: 'discard', id: note.id, body: '' }) },
@@ -301,6 +311,11 @@ describe('The audit of a faulty chaos run', () => {
       'an out-of-order side effect, even if the event was redriven for another handler',
       'reordered: main/notify acted on 3 before 2',
       { ...passed, entries: changed(entries, pair, { round: 1 }, 'main/apply') },
+    ],
+    [
+      'an out-of-order side effect of a redriven dead letter whose handler holds by default',
+      'reordered: main/notify acted on 3 before 2',
+      { ...passed, entries: changed(entries, pair, { round: 1 }) },
     ],
     ['a payload left in the outbox after `forget`', 'reappeared: its row has data after it was forgotten', forgotten],
     [

@@ -1,4 +1,14 @@
-import { COMMITTING, FAR_MS, HOLDING, hasPage, isDeclined, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
+import {
+  COMMITTING,
+  FAR_MS,
+  HOLDING,
+  HOLDING_BY_DEFAULT,
+  hasPage,
+  isDeclined,
+  MAX_ATTEMPTS,
+  TYPES,
+  WORKER_SOURCE,
+} from '../plan.ts'
 import type { Observations, StoredEntry, StoredRow } from './observations.ts'
 
 /** Something that went wrong. */
@@ -67,6 +77,7 @@ function indexObservations(observations: Observations) {
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
     wornOut: byName(linesOf('worn out')),
+    storeDenied: byName(linesOf('store denied')),
     unstored: Map.groupBy(linesOf('unstored'), nameOf),
     deaths: Map.groupBy(interrupted, (id) => id),
   }
@@ -190,12 +201,15 @@ function auditFollowUps({ rows, rowsFrom, effectOf }: Index, report: Report): vo
 }
 
 /** Each handler gets the events of a group in order. Only a dead letter may be overtaken, unless it holds. */
-function auditOrder({ rowOf, entryOf, effects, outside }: Index, report: Report): void {
+function auditOrder({ rowOf, entryOf, effects, outside, storeDenied, givenUp }: Index, report: Report): void {
   /** Its row was dead, or it was redriven for this handler. */
   const wasDead = (handled: Handled): boolean => {
     if (handled.handler === HOLDING) return false
     const row = rowOf.get(handled.id)
     if (row === undefined || row.redrives > 0 || row.failure !== undefined) return true
+    // The default hold gives way if it may not be stored. A frozen process can still act on an event that was given up.
+    const mayBePassed = storeDenied.has(nameOf(handled)) || givenUp.has(handled.id)
+    if (handled.handler === HOLDING_BY_DEFAULT && !mayBePassed) return false
     return (entryOf.get(nameOf(handled))?.round ?? 0) > 0
   }
   for (const effect of effects)
@@ -256,7 +270,10 @@ function auditReceives({ rows, rowOf, wornOut }: Index, report: Report): void {
   for (const { id, handler } of wornOut.values()) {
     const { source, group } = rowOf.get(id) ?? {}
     const isHeadFor = (row: StoredRow): boolean =>
-      handler === HOLDING && group !== undefined && row.source === source && row.group === group
+      (handler === HOLDING || handler === HOLDING_BY_DEFAULT) &&
+      group !== undefined &&
+      row.source === source &&
+      row.group === group
     if (!worn.some((row) => row.id === id || isHeadFor(row)))
       report('deadUnrun', `${handler} has given it up, although it had receives left`, { id })
   }

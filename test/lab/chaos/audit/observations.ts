@@ -49,6 +49,8 @@ export type JournalLine =
   | { readonly kind: 'retried' }
   /** An event was put behind a dead letter of its group. */
   | { readonly kind: 'parked'; readonly id: string }
+  /** The role of a consumer was not allowed to store a dead letter in the ledger. */
+  | { readonly kind: 'store denied'; readonly id: string; readonly handler: string }
   /** An invocation is about to claim the event at the head of a hold. Its batch need not have that event. */
   | { readonly kind: 'head'; readonly id: string; readonly invocation: string }
   /** A consumer died, or was frozen until its time was over, while it had messages of these events. */

@@ -1,3 +1,4 @@
+import { errorName } from '../../../../src/base/errors.ts'
 import {
   createConsumer,
   createLedger,
@@ -19,6 +20,7 @@ import {
   type EventData,
   FUNCTION_MS,
   HOLDING,
+  HOLDING_BY_DEFAULT,
   hasPage,
   isDeclined,
   LIMITS,
@@ -80,7 +82,7 @@ export function functionOf(processContext: ProcessContext): AnyFunction | undefi
   }
 }
 
-/** Notes which events are parked, and which of them an invocation runs. */
+/** Notes which events are parked, which of them an invocation runs, and which dead letters could not be stored. */
 function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () => string): Ledger {
   const { letters } = ledger
   if (letters === undefined) throw new Error('the ledger stores no letters')
@@ -92,6 +94,12 @@ function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () =>
     },
     letters: {
       ...letters,
+      store: (exhausted, letter) =>
+        letters.store(exhausted, letter).catch((error: unknown) => {
+          if (errorName(error) === 'AccessDeniedException')
+            note({ kind: 'store denied', id: exhausted.id, handler: exhausted.name })
+          throw error
+        }),
       park: async (request, ...more) => {
         const parking = await letters.park(request, ...more)
         if (parking.status === 'held' && request.round === 0) note({ kind: 'parked', id: request.id })
@@ -109,12 +117,13 @@ function handlersOf(processContext: ProcessContext, name: string) {
       .map((handler) => {
         const handle = (event: Event, ctx: HandlerContext) =>
           run(processContext, { handler, event: event as Event<EventData>, ctx })
-        const onDeadLetter = handler === HOLDING ? 'hold' : 'continue'
+        const onDeadLetter = handler === HOLDING ? ('hold' as const) : ('continue' as const)
         const own = {
+          ...(handler !== HOLDING_BY_DEFAULT && { onDeadLetter }),
           ...LIMITS[handler],
           ...(DECLINING.has(handler) && { when: ({ id }: Event) => !isDeclined(handler, id) }),
         }
-        return on(type, handler.slice(name.length + 1), handle, { ...options, ...own, onDeadLetter })
+        return on(type, handler.slice(name.length + 1), handle, { ...options, ...own })
       }),
   )
 }

@@ -8,6 +8,7 @@ import {
   HANDLER_FAULTS,
   type HandlerFault,
   HOLDING,
+  HOLDING_BY_DEFAULT,
   RETRIED,
   SIDE_MAX_BYTES,
   TYPES,
@@ -118,7 +119,7 @@ function dataOf(random: Random, type: string, tx: string): EventData {
   const handler = handlers[whole(random, 0, handlers.length - 1)]
   const none = 1 - Object.values(HANDLER_FAULTS).reduce((sum, share) => sum + share, 0)
   // Dead letters matter most where they hold a group, and in the few events of workers.
-  const isFragile = handler === HOLDING || type === 'task'
+  const isFragile = handler === HOLDING || handler === HOLDING_BY_DEFAULT || type === 'task'
   const kind = pick(random, { none, ...HANDLER_FAULTS, ...(isFragile && { permanent: 0.03 }) })
   const handlerFault: HandlerFault | undefined =
     kind === 'none' || handler === undefined ? undefined : { handler, kind, times: whole(random, 1, 3) }
