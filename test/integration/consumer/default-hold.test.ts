@@ -1,11 +1,13 @@
+import { SendMessageCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createLedger, type HandlerOptions, on, permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
+import { rerunAttributes, toAttributes } from '../../../src/message/attributes.ts'
 import { discard, type OutboxSystem, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
-import { asks, followedBy } from '../../support/faults/wire.ts'
+import { asks, followedBy, refused } from '../../support/faults/wire.ts'
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
@@ -110,6 +112,121 @@ describe('by default, a dead letter holds its group', () => {
     await shop.write({ key: '2', group: 'g', data: 2 })
     await shop.run(HOUR)
     expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+  })
+})
+
+describe('while a group is held', () => {
+  it("a new event waits, although the batch's read of the holds has failed", async () => {
+    const { shop } = await openHeld(1)
+    shop.consumer.once(asks('BatchGetItem', '! hold'), refused())
+    await shop.order([2], 'g')
+    expect(shop.done).toEqual(['ship 1'])
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked', '2 parked'])
+  })
+
+  it("a new event is parked at once after a handler with 'continue' has run it", async () => {
+    const shop = openWiredShop()
+    shop.deploy({ handlers: [handler(shop, 'mail', CONTINUE), handler(shop, 'ship')] })
+    shop.failOnly('ship 1')
+    await shop.order([1, 2], 'g')
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+    expect(shop.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+  })
+
+  it("the dead event's other handler is retried", async () => {
+    const shop = openWiredShop()
+    shop.deploy({ handlers: [handler(shop, 'mail'), handler(shop, 'ship', { maxAttempts: 2 })] })
+    shop.handle = (run) => run.ctx.attempt === 1 && fail(run)
+    await shop.order([1], 'g')
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['ship 1'])
+  })
+
+  it('an older dead letter that crashes ahead of a redriven head is retried in isolation', async () => {
+    const shop = openWiredShop({ handler: CONTINUE })
+    const [first] = await shop.order([1], 'g')
+    shop.deploy({ handler: {} })
+    const [second] = await shop.order([2, 3], 'g')
+    await redrive(shop.system, { ...ANN, select: { ids: [first] }, outOfOrder: true })
+    await discard(shop.system, { ...WHY, select: { ids: [second] } })
+    shop.handle = () => {
+      shop.fix()
+      return shop.crash()
+    }
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay 1', 'pay 3'])
+  })
+
+  it('a message that was sent to wake a parked event does not run it before the dead letter', async () => {
+    const { shop, ids } = await openHeld(2)
+    const body = shop.outboxRows.items().find(({ id }) => id?.S === ids[1])?.['body']?.S ?? ''
+    const rerun = { round: 0, handlers: ['c/ship'], attempts: 0, id: ids[1] }
+    const MessageAttributes = toAttributes(rerunAttributes({ body, attributes: {} }, rerun))
+    shop.queue.accept({ MessageBody: body, MessageAttributes, MessageGroupId: 'shop/g', MessageDeduplicationId: 'x' })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['ship 1'])
+  })
+
+  it("with 'hold', the lower sequence number of another group in the same message group waits too", async () => {
+    const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+    shop.failOnly('pay a')
+    await shop.write({ key: 'a', group: 'a', sequence: 5 })
+    await shop.write({ key: 'b', group: 'b', sequence: 1 })
+    for (const key of ['a', 'b'])
+      shop.send(
+        shop.outboxRows.items().find(({ body }) => body?.S?.includes(`secret-${key}`))?.['body']?.S ?? '',
+        'one',
+      )
+    await shop.deliver()
+    expect(await shop.listed()).toEqual(['a dead', 'b parked'])
+  })
+
+  describe('and a consumer with the same name and ledger reads another queue,', () => {
+    async function openNamesakes() {
+      const shop = openWiredShop({ consumers: ['c', 'd'] })
+      const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
+      const deploy = (first: string, second: string): void =>
+        shop.deploy({ names: [first], each: { d: { name: 'c', ledger, handlers: [handler(shop, second)] } } })
+      deploy('mail', 'ship')
+      shop.failOnly('mail 1')
+      await shop.order([1, 2], 'g')
+      return { shop, deploy }
+    }
+
+    it("that consumer's handlers go on", async () => {
+      const { shop } = await openNamesakes()
+      expect(shop.done).toEqual(['ship 1', 'ship 2'])
+      expect(shop.rows.items().flatMap(({ sk, name }) => (sk?.S?.startsWith('! at') ? name?.S : []))).toEqual([
+        'c/mail',
+        'c/mail',
+      ])
+    })
+
+    it('the new events of a handler that moves there wait behind its parked ones', async () => {
+      const { shop, deploy } = await openNamesakes()
+      deploy('other', 'mail')
+      await shop.order([3], 'g')
+      expect(doneBy(shop, 'mail')).toEqual([])
+      expect(await shop.listed()).toEqual(expect.arrayContaining(['1 dead', '2 parked', '3 parked']))
+    })
+
+    it('a duplicate of its parked event neither runs nor stays there, although the pointer to the hold has expired', async () => {
+      const { shop, deploy } = await openNamesakes()
+      deploy('other', 'mail')
+      for (const item of shop.rows.items()) if (item['via']) shop.rows.put({ pk: item['pk'], sk: item['sk'] } as never)
+      const [MessageBody = ''] = shop.outboxRows
+        .items()
+        .flatMap(({ body }) => (body?.S?.includes('secret-2') ? body.S : []))
+      const QueueUrl = shop.system.consumers[1]?.queueUrl
+      await shop.direct.sqs.send(
+        new SendMessageCommand({ QueueUrl, MessageBody, MessageGroupId: 'shop/g', MessageDeduplicationId: 'x' }),
+      )
+      await shop.run(MINUTE)
+      expect(doneBy(shop, 'mail')).toEqual([])
+      shop.consumer.requests.length = 0
+      await shop.run(HOUR)
+      expect(shop.consumer.requests).toEqual([])
+    })
   })
 })
 
@@ -227,9 +344,13 @@ describe('a held group is released', () => {
       shop.failOnly('pay 2', 'pay 3')
       const [first, second] = await shop.order([1, 2], 'g')
       shop.deploy({ handler: {} })
-      const [third, , fifth] = await shop.order([3, 4, 5], 'g')
+      const write = (key: string): Promise<string> => shop.write({ key, group: 'g' })
+      const [third, , fifth] = [await write('3'), await write('4'), await write('5')]
+      await shop.relayPending()
+      if (change.includes('replay'))
+        await replay(shop.system, { ...ANN, events: [{ id: first }], consumer: 'c', handlers: ['c/pay'], force: true })
+      await shop.run()
       if (change.includes('discard')) await discard(shop.system, { ...WHY, parked: true, select: { ids: [fifth] } })
-      if (change.includes('replay')) await replay(shop.system, { ...ANN, events: [{ id: first }], consumer: 'c', handlers: ['c/pay'] })
       await redrive(shop.system, { ...ANN, select: { ids: [second] }, outOfOrder: true })
       await shop.run()
       expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 2'])
