@@ -36,9 +36,11 @@ async function loseMessage(shop: Shop, routed: readonly string[]) {
 }
 
 const HEALTHY = { unaccounted: 0, unchecked: [], heldGroups: 0, isLate: false }
+/** The shop starts with one held group. */
+const AT_START = { ...HEALTHY, heldGroups: 1 }
 
 it.each(SEEDS)('the verifier reports a lost event, but no retry or dead letter (seed %i)', async (seed) => {
-  expect(await loseMessage(openShop(seed), ['shop', 'shipping'])).toEqual([HEALTHY, { ...HEALTHY, unaccounted: 1 }])
+  expect(await loseMessage(openShop(seed), ['shop', 'shipping'])).toEqual([AT_START, { ...HEALTHY, unaccounted: 1 }])
 })
 
 it('it reports no loss behind a bus or topic, even with access to the ledger', async () => {
@@ -48,5 +50,5 @@ it('it reports no loss behind a bus or topic, even with access to the ledger', a
     return [{ type: ['order.paid'], to: { ...bus, name: 'bus' } }]
   }
   const shop: Shop = openShop(1, () => ({ routes, consumers: { shipping: { route: false } } }))
-  expect(await loseMessage(shop, ['shop'])).toEqual([HEALTHY, HEALTHY])
+  expect(await loseMessage(shop, ['shop'])).toEqual([AT_START, HEALTHY])
 })
