@@ -162,7 +162,8 @@ describe('while a group is held', () => {
     const body = shop.outboxRows.items().find(({ id }) => id?.S === ids[1])?.['body']?.S ?? ''
     const rerun = { round: 0, handlers: ['c/ship'], attempts: 0, id: ids[1] }
     const MessageAttributes = toAttributes(rerunAttributes({ body, attributes: {} }, rerun))
-    shop.queue.accept({ MessageBody: body, MessageAttributes, MessageGroupId: 'shop/g', MessageDeduplicationId: 'x' })
+    const message = { MessageBody: body, MessageAttributes, MessageGroupId: 'shop/g', MessageDeduplicationId: 'x' }
+    await shop.direct.sqs.send(new SendMessageCommand({ QueueUrl: shop.queue.url, ...message }))
     await shop.run(HOUR)
     expect(shop.done).toEqual(['ship 1'])
   })
