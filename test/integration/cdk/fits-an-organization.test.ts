@@ -45,7 +45,7 @@ describe('in an organization with its own CDK rules', () => {
   it('an app synthesizes without any CDK feature flags', () => {
     const stack = new Stack(createApp({ context: false }), 'Stack')
     new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack), emitsEvents: true })
-    expect(permissionsOf(Template.fromStack(stack), 'HandlerServiceRoleDefaultPolicy')).toHaveLength(4)
+    expect(permissionsOf(Template.fromStack(stack), 'HandlerServiceRoleDefaultPolicy')).toHaveLength(5)
   })
 
   it('the relay and the sweeper can run in your VPC', () => {

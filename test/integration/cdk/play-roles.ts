@@ -141,7 +141,8 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
   // Only a hold that lasts for hours needs these two requests.
   const ownQueue = createSqsQueue({ client: asRole('HandlerServiceRole', new SQSClient()), deadLetterQueueUrl })
   const body = JSON.stringify({ ...EVENT, specversion: '1.0', id: 'parked' })
-  await ownQueue.send?.(queue.arn, { body, groupId: 'held', deduplicationId: 'parked', attributes: {} })
+  const traceHeader = 'Root=1-5759e988-bd862e3fe1be46a994272793'
+  await ownQueue.send?.(queue.arn, { body, groupId: 'held', deduplicationId: 'parked', attributes: {}, traceHeader })
   await ownQueue.hasDeadLetters?.()
   const consumer = createConsumer({
     name: 'shop',

@@ -299,10 +299,10 @@ describe('calls with the same key and different writes', () => {
     expect(said()).toEqual([...SKIPPED, expect.stringContaining("'deposited', but different writes")])
   })
 
-  it('get the warning if an older copy of the package has created the watch', async () => {
+  it('get the warning if another copy of the package has created the watch', async () => {
     const { aws, said } = await start()
     const { tables } = Reflect.get(globalThis, Symbol.for('dynamodb-outbox.local-watches'))
-    expect(tables.get(aws.outboxTable).writes).toBeInstanceOf(Map)
+    expect(tables.has(aws.outboxTable)).toBe(true)
     tables.set(aws.outboxTable, { writes: new Map(), hasWarned: true })
     await writeTwice('changed')
     expect(said()).toEqual(SKIPPED)

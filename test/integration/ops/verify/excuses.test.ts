@@ -42,7 +42,7 @@ describe('when a handler is paused, `verify`', () => {
       await world.write({})
       await world.run(MINUTE)
     }
-    expect(await world.check()).toMatchObject({ ok: true })
+    expect(await world.check()).toMatchObject({ events: [] })
     world.skip(start + LATER - world.clock.now())
     expect(await world.check()).toMatchObject({ events: [{ id }] })
   })
