@@ -85,10 +85,10 @@ const MODE_FILES = {
 }
 
 it.each([
-  ['no mode is set', undefined, [], undefined],
-  ['the shell says strict', 'strict', [], 'strict'],
-  ['an env file says strict', undefined, ['--env-file', 'strict.env'], 'strict'],
-])("`dev` sets Turborepo's loose mode for the app, but not for the handlers, if %s", async (_, shell, flags, own) => {
+  ['no mode is set', undefined, []],
+  ['the shell says strict', 'strict', []],
+  ['an env file says strict', undefined, ['--env-file', 'strict.env']],
+])("`dev` sets Turborepo's loose mode for the app and the handlers, if %s", async (_, shell, flags) => {
   const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
   for (const [name, text] of Object.entries(MODE_FILES)) await writeFile(join(cwd, name), text)
   const argv = [source('cli/bin.ts'), 'dev', 'ship.mjs', '--port', '0', ...flags, '--', process.execPath, 'app.mjs']
@@ -99,7 +99,7 @@ it.each([
   for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (text) => (out += text))
 
   await waitFor(() => /^handler: .*\n/m.test(out), { timeoutMs: 100_000, describe: () => out })
-  expect(out).toContain(`handler: ${own} local\n`)
+  expect(out).toContain('handler: loose local\n')
   expect(out).toContain('app: loose local\n')
 })
 

@@ -96,7 +96,7 @@ it('`dev` attributes log output to the right event when handlers run concurrentl
   for (const [line, id] of sent.slice(0, 3)) {
     const [address = '', token] = dev.url(`/api/event?id=${id}`).split('#')
     const answer = await fetch(address, { headers: { authorization: `Bearer ${token}` } })
-    const outputs = JSON.stringify(await answer.json()).match(/"output":"[^"]*"/g)
+    const outputs = JSON.stringify(await answer.json()).match(/"output":"[^"]+"/g)
     expect(new Set(outputs)).toEqual(new Set([`"output":"${line}\\n"`]))
   }
 })

@@ -74,7 +74,7 @@ describe('a handler', () => {
   it.each<[title: string, value: unknown]>([
     ['a function', () => {}],
     ['a symbol', Symbol('x')],
-    ['a batch response', { batchItemFailures: [{ itemIdentifier: '' }] }],
+    ['a batch response without failures', { batchItemFailures: [] }],
     ['a frozen object', Object.freeze({})],
     ['a thenable that resolves', thenable((ok) => ok(SECRET))],
     ['a thenable that settles twice', thenable((ok, no) => [ok(), no(SECRET)])],

@@ -19,6 +19,8 @@ type Site = {
 
 /** A worker revisits each waiting group once in this time. */
 const CYCLE_MS = 5 * MINUTE
+/** The virtual time between two healthy events. */
+const EVENT_GAP_MS = 7300
 
 /** The requests for each event, while a worker handles a backlog of 50 groups with ten events each. */
 export function healthyWorker(): Promise<number> {
@@ -44,8 +46,8 @@ export function besideWaitingGroups(
     await sleep(CYCLE_MS)
     const requestsPerSecond = seen.requests / (CYCLE_MS / 1000)
 
-    for (const n of upTo(41)) await write(`other${n}`, 'handled').then(() => sleep(7300))
-    while (seen.waits.length < 41) await sleep(1000)
+    for (const n of upTo(41)) await write(`other${n}`, 'handled').then(() => sleep(EVENT_GAP_MS))
+    while (seen.waits.length < 41) await sleep(10)
     return { requestsPerSecond, waitMs: seen.waits.reduce((sum, ms) => sum + ms) / 41 }
   })
 }
