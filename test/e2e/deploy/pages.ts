@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { freePort } from '../../support/free-port.ts'
 import { REPAIR_PAGES, readBlocks, readCommands, readPages, withYes } from '../../support/project/pages.ts'
 import { environmentForInstall } from './login.ts'
-import { ROOT, type, typeUntil } from './shell.ts'
+import { pace, ROOT, run, type, typeUntil } from './shell.ts'
 
 /** Each command that was typed, after its folder. */
 const typed = new Set<string>()
@@ -72,6 +73,7 @@ async function typeLine(line: string, folder: string): Promise<void> {
   const [, name = ''] = /^npx dynamodb-outbox (\S+)/m.exec(line) ?? []
   if (line.endsWith('emulator.py')) return typeUntil(line, /^export AWS_ENDPOINT_URL=http:/m, folder)
   if (name === 'console') return typeUntil(line, /http:\S+/, folder)
+  if (DEV_FLAG.test(line)) return typeBesideDev(line, folder)
   // The reader sends an event on its page, or in the shell that it starts.
   const send = line.endsWith(' -- bash') ? ` <<< ${JSON.stringify(SEND)}` : line.includes(' -- ') ? '' : ` -- ${SEND}`
   if (name === 'dev') return typeUntil(line + send, /\w+\/[\w-]+ \(.*: done/, folder)
@@ -81,6 +83,21 @@ async function typeLine(line: string, folder: string): Promise<void> {
   const older = line.replace(/^aws logs tail (.*) --since 30m$/, 'aws logs filter-log-events --log-group-name $1')
   const env = name === 'install' ? await environmentForInstall() : process.env
   await type(looks ? `${line} || [ $? = 1 ]` : older, folder, env)
+}
+
+const DEV_FLAG = / --dev \d+/
+
+/** Types a command as in a second terminal, while the tutorial's `dev` runs. The printed port may be another program's. */
+async function typeBesideDev(line: string, folder: string): Promise<void> {
+  const port = await freePort()
+  const dev = `npx dynamodb-outbox dev ship-order.ts --table shop=pk --port ${port}`
+  const beside = `grep -q 'Press Ctrl-C' && ${line.replace(DEV_FLAG, ` --dev ${port}`)}; echo "Exit code: $?"; cat`
+  const { out, err } = await run('bash', ['-c', `${dev} | { ${beside}; }`], {
+    cwd: folder,
+    seconds: pace.waitSeconds,
+    interruptIf: (printed) => /Exit code: \d/.test(printed),
+  })
+  assert.match(out, /shipping.*Exit code: 0/s, `${line}\n${out}${err}`)
 }
 
 /** What else CI runs. `npm run test:install` types the commands of its page. */
