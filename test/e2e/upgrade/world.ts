@@ -16,14 +16,18 @@ import { fastClient } from '../../support/services/fast-client.ts'
 export const context = { getRemainingTimeInMillis: () => MINUTE }
 export const logger = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** Short waits pass at once. Longer ones are timeouts, and never end: so the speed of the machine does not matter. */
-function createClock(start: number) {
+/**
+ * The speed of the machine must not matter. So long waits, which are timeouts, never end. Short ones can add up to a
+ * timeout too, so they pass as soon as the database has answered.
+ */
+function createClock(start: number, answered?: () => Promise<unknown>) {
   let now = start
   const never = createManualClock()
   const sleep: Clock['sleep'] = async (ms, signal) => {
     if (ms > 1000) return never.sleep(ms, signal)
     const end = now + Math.ceil(ms)
     await nextTurn()
+    await answered?.()
     signal?.throwIfAborted()
     now = Math.max(now, end)
   }
@@ -47,14 +51,27 @@ export const order = (name: string, more: object = { key: name }) => ({
 
 export type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
 
-/** Only the emulator has an endpoint. */
-async function openDatabase(database: Database): Promise<{ client: DynamoDBClient; endpoint?: string }> {
+/** Returns a function that waits for the answers to the requests that are under way. */
+function trackRequests(client: DynamoDBClient): () => Promise<unknown> {
+  const open = new Set<Promise<unknown>>()
+  client.middlewareStack.add((next) => (args) => {
+    const answer = next(args)
+    open.add(answer)
+    return answer.finally(() => open.delete(answer))
+  })
+  return () => Promise.allSettled(open)
+}
+
+/** Only the emulator has an endpoint, and takes time to answer. */
+async function openDatabase(
+  database: Database,
+): Promise<{ client: DynamoDBClient; endpoint?: string; answered?: () => Promise<unknown> }> {
   if (database === 'the fake DynamoDB') return { client: fastClient(createFakeDynamo()) }
   const engine = await startDynamo()
   onTestFinished(() => engine.stop())
   // Rows and records belong to a Region, and those of the dumps were written on the fake.
   engine.client.config.region = async () => 'us-east-1'
-  return engine
+  return { ...engine, answered: trackRequests(engine.client) }
 }
 
 export type World = Awaited<ReturnType<typeof createWorld>>
@@ -66,8 +83,8 @@ export async function createWorld(
   database: Database = 'the fake DynamoDB',
   start = Date.now(),
 ) {
-  const { client, endpoint } = await openDatabase(database)
-  const clock = createClock(start)
+  const { client, endpoint, answered } = await openDatabase(database)
+  const clock = createClock(start, answered)
   /** By the name of an event: what the handler `mail` throws. `refused`: SQS does not accept the event. */
   const troubles = new Map<string, 'retry' | 'dead' | 'refused' | Error>()
   const sqs = createFakeSqs({
