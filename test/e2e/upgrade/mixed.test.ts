@@ -25,7 +25,13 @@ it('delivery and redrive work with any mix of versions', async () => {
     await part(1).sweep()
     await part(2).consume()
     troubles.clear()
-    expect(await part(3).redrive(), dead).toMatchObject({ done: 1 })
+    // The event that retries runs first. The last release sends the dead letter anyway, and has no `outOfOrder`.
+    const redriven = await part(3).redrive()
+    expect(redriven, dead).toMatchObject(part(3) === now ? { done: 0, kept: 1 } : { done: 1 })
+    if (part(3) === now) {
+      const anyway = { select: { all: true }, by: 'bob', outOfOrder: true }
+      expect(await now.api.redrive(system, anyway), dead).toMatchObject({ done: 1 })
+    }
     system.clock.skip(6 * MINUTE)
     await part(4).consume()
     expect(finished('mail')).toEqual(names)
