@@ -267,7 +267,7 @@ it('runs a swallowed charge before the dead, parked and queued events of its hel
 
 it('sends two swallowed charges of a group and their dead refunds in the original order', async () => {
   let isBad = true
-  const { handler, moved } = createPayments({}, () => isBad)
+  const { handler, moved } = createPayments({ onDeadLetter: 'continue' }, () => isBad)
   const incident = await openIncident({
     shop: { handlers: [handler] },
     mail: { handlers: [on('payment.made', 'send', () => {})] },

@@ -36,8 +36,8 @@ it('a denied commit ends in dead letters that name its table, and a redrive fini
   expect(charges).toHaveLength(8 * keys.length)
 
   const page = await drill.read('operate/runbook.md#a-commit-is-denied', NAMES)
-  expect((await page('dead-letters')).words).toContain('refused the commit (AccessDeniedException, table payments)')
-  const { items }: DeadLetters = await drill.json('dead-letters')
+  expect((await page('dead-letters', 1)).words).toContain('refused the commit (AccessDeniedException, table payments)')
+  const { items }: DeadLetters = await drill.json('dead-letters --each', 1)
   await drill.type(`discard ${items[0]?.id} --handler shop/charge --reason charged --yes`)
   dynamo.middlewareStack.remove('deny')
   charges.length = 0

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { openDrill } from './drill.ts'
 
@@ -14,11 +14,12 @@ it('`discard --related` stops all follow-up events of one event, but no unrelate
     }))
     await ctx.commit([], { events, next: page < 2 && page + 1 })
   })
-  const send = on('mail.requested', 'send', ({ key = '' }) => {
+  const mail = ({ key = '' }: Event): void => {
     if (key === 'spring/0') throw permanentError('no such address')
     if (isSlow) throw retryLater({ seconds: 600 })
     sent.push(key)
-  })
+  }
+  const send = on('mail.requested', 'send', mail, { onDeadLetter: 'continue' })
   const drill = await openDrill({ mail: { handlers: [fanOut, send] } })
   const id = await drill.write({ source: 'campaigns', type: 'campaign.started', key: 'spring' })
   await drill.write({ source: 'accounts', type: 'mail.requested', key: 'reset' })

@@ -158,7 +158,7 @@ export const fanOut = (stalls: (event: Event, page: number) => boolean) =>
 export const mailsOf = (order: string) => ['0a', '0b', '1a', '1b', '2a', '2b'].map((mail) => `${order} ${mail}`)
 
 /** A handler that moves money, under the name that the page uses. While `swallows` says so, it charges nothing. */
-export function createPayments(options: { readonly onDeadLetter?: 'hold' }, swallows = () => false) {
+export function createPayments(options: { readonly onDeadLetter: 'hold' | 'continue' }, swallows = () => false) {
   /** What the provider has done, by order. A refund is negative. */
   const moved: Record<string, number[]> = {}
   const handler = on(
