@@ -325,7 +325,9 @@ it.each([
     ['select skipped', 'replay'],
   ] as const) {
     expect((await incident.type(select)).code).not.toBe(0)
-    expect((await incident.type(repair, confirmed)).code).not.toBe(0)
+    expect(incident.ids()).toEqual([])
+    // Without ids, `xargs -r` does not start the command.
+    expect(await incident.type(repair, confirmed)).toEqual({ code: 0, words: '' })
   }
   await incident.type('select timers', { 'order.unpaid': 'order.paid', '--scan': flags })
   expect(incident.ids()).toEqual([])
