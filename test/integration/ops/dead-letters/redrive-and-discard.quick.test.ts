@@ -163,7 +163,7 @@ describe('`redrive`', () => {
     const [, , sent] = await shop.order([1, 2, 3], 'g')
     await redrive(shop.system, named(sent))
     shop.operator.once(asks('SendMessage'), entriesRefused)
-    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, kept: 3 })
+    expect(await redrive(shop.system, { ...ALL, outOfOrder: true })).toMatchObject({ done: 0, kept: 3 })
     expect((await listDeadLetters(shop.system)).items.map(({ redriven }) => redriven)).toEqual([
       undefined,
       undefined,
