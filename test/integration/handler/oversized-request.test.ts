@@ -55,7 +55,7 @@ describe.each([
   })
 
   it("uses up an attempt of a consumer's handler, so that its group goes on", async () => {
-    const shop = openWiredShop()
+    const shop = openWiredShop({ handler: { onDeadLetter: 'continue' } })
     shop.deploy({ outbox: await openOutbox(body) })
     shop.handle = ({ event, ctx }) => event.key === 'a' && ctx.commit([{ Update }])
     await shop.order(['a', 'b'], 'g')

@@ -25,7 +25,8 @@ it.each(['ledger', 'outbox'])(
     const options = { consumer: 'shop', handler: 'ship', eventId: '1', ...(through === 'outbox' && { outbox }) }
     const outcome = await processOnce(ledger, options, (ctx) => ctx.commit([put('missing')]))
     expect(outcome).toMatchObject({ status: 'later', error: { code: 'UNAVAILABLE' } })
-    expect(operations().slice(-2)).toEqual(['TransactWriteItems', 'BatchExecuteStatement'])
+    // A probe would be a GetItem. The last two requests store the failed attempt in the ledger.
+    expect(operations().slice(-3)).toEqual(['TransactWriteItems', 'BatchGetItem', 'BatchExecuteStatement'])
   },
 )
 
