@@ -351,13 +351,13 @@ describe('The audit of a faulty chaos run', () => {
     ],
     [
       'an event that was wrongly dead-lettered for too many SQS receives',
-      'deadUnrun: main/notify has given it up, although it had receives left',
+      'deadUnrun: side/mirror has given it up, although it had receives left',
       {
         rows: changed(rows, step, {
           data: { ...step.data, handlerFault: { handler: 'main/apply', kind: 'worn', times: 1 } },
         }),
         ...withLines(
-          ...[wornOut(step, 'main/apply'), wornOut(pair, 'main/apply'), wornOut(ping, 'main/notify')],
+          ...[wornOut(step, 'main/apply'), wornOut(pair, 'main/apply'), wornOut(ping, 'side/mirror')],
           ...[letter(step, 'main/apply', 1), letter(pair, 'main/apply', 1)],
         ),
       },
