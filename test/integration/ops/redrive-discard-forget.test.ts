@@ -55,7 +55,7 @@ describe('redrive', () => {
 
   it('requeues events that the relay could not send, in the order of their group', async () => {
     // Dead rows that are older than `keepRelayed` would be kept, because their order is unknown.
-    const created = { N: String(world.system.clock.now()) }
+    const created = { N: String(world.aws.clock.now()) }
     await world.putRow({ ...deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'), created })
     await world.putRow({ ...deadAs(orderedRow('g', 1), 'no'), created })
     await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
