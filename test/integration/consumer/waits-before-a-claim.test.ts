@@ -33,7 +33,9 @@ describe('on Lambda, a handler that holds its groups', () => {
     const delay = createDelay()
     /** Starts an invocation with this `park`, and passes its deadline as soon as it has reached the delay. */
     const passDeadline = async (park: Letters['park']) => {
-      const ended = kit.invoke(10, kit.consumerWith({ ledger: { ...ledger, letters: { ...letters, park } } }))
+      // In a group that the batch knows to be free, no event asks the waiting list.
+      const areFree: Letters['areFree'] = async (groups) => groups.map(() => false)
+      const ended = kit.invoke(10, kit.consumerWith({ ledger: { ...ledger, letters: { ...letters, areFree, park } } }))
       await delay.reached
       await kit.pass(PAST_DEADLINE_MS)
       return { ended }
