@@ -8,10 +8,12 @@ const outbox = createOutbox({ client: new DynamoDBClient() })
 //   new PutEventsCommand({
 //     Entries: [{ EventBusName, Source: 'app.users', DetailType: 'User Added', Detail: JSON.stringify(user) }],
 //   })
-export async function handler({ userId }: { userId: string }) {
+export async function handler({ requestId, userId }: { requestId: string; userId: string }) {
   const user = { userId }
+  const Item = { pk: { S: `user/${userId}` } }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: { S: `user/${userId}` } } } }],
-    events: [{ source: 'app.users', type: 'User Added', key: `added/${userId}`, data: user }],
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item, ConditionExpression: 'attribute_not_exists(pk)' } }],
+    // With a key from `userId`, a second person who asks for that id would look like a retry of the first.
+    events: [{ source: 'app.users', type: 'User Added', key: `added/${requestId}`, data: user }],
   })
 }

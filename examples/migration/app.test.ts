@@ -41,7 +41,7 @@ test('the topic gets the same message as before', async () => {
 })
 
 test('the bus gets the same event as before', async () => {
-  for (const _ of ['call', 'retry']) await addUser.handler({ userId: 'u-1' })
+  for (const _ of ['call', 'retry']) await addUser.handler({ requestId: 'r-1', userId: 'u-1' })
   await aws.idle()
 
   const entries = aws.sent('users').map(({ Source, DetailType, Detail }) => ({ Source, DetailType, Detail }))

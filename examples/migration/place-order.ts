@@ -12,8 +12,9 @@ const outbox = createOutbox()
 //   })
 export async function handler({ orderId, customerId }: { orderId: string; customerId: string }) {
   const order = { orderId, customerId }
+  const Item = { pk: `order/${orderId}`, orderId, customerId }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `order/${orderId}`, orderId, customerId } } }],
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item, ConditionExpression: 'attribute_not_exists(pk)' } }],
     events: [{ source: 'shop', type: 'order.placed', key: `placed/${orderId}`, group: customerId, data: order }],
   })
 }

@@ -4,8 +4,9 @@ import { OrderPlaced } from './events.ts'
 const outbox = createOutbox()
 
 export async function handler({ orderId, item }: { orderId: string; item: string }) {
+  const Item = { pk: `order/${orderId}`, item }
   await outbox.transact({
-    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item: { pk: `order/${orderId}`, item } } }],
+    writes: [{ Put: { TableName: process.env.SHOP_TABLE, Item, ConditionExpression: 'attribute_not_exists(pk)' } }],
     events: [OrderPlaced.create({ source: 'shop', key: `placed/${orderId}`, data: { orderId, item } })],
   })
 }

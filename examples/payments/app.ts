@@ -8,7 +8,8 @@ import { UserPool } from 'aws-cdk-lib/aws-cognito'
 import { type Attribute, AttributeType, ProjectionType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { PolicyStatement } from 'aws-cdk-lib/aws-iam'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
-import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
+import { NodejsFunction, type NodejsFunctionProps } from 'aws-cdk-lib/aws-lambda-nodejs'
+import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { ContextAttribute, Schedule, ScheduleExpression, ScheduleTargetInput } from 'aws-cdk-lib/aws-scheduler'
 import { LambdaInvoke } from 'aws-cdk-lib/aws-scheduler-targets'
 import { Topic } from 'aws-cdk-lib/aws-sns'
@@ -50,11 +51,11 @@ const settings = {
     ...(AWS_ENDPOINT_URL && { FAKE_PORT }),
   },
 }
-const api = new NodejsFunction(stack, 'Api', { ...settings, entry: 'api.ts' })
-const webhook = new NodejsFunction(stack, 'Webhook', { ...settings, entry: 'stripe-webhook.ts' })
-const startJob = new NodejsFunction(stack, 'StartJob', { ...settings, entry: 'start-job.ts' })
-const pay = new NodejsFunction(stack, 'Payments', { ...settings, entry: 'payments.ts', timeout: Duration.seconds(90) })
-const send = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
+const api = createFunction('Api', { entry: 'api.ts' })
+const webhook = createFunction('Webhook', { entry: 'stripe-webhook.ts' })
+const startJob = createFunction('StartJob', { entry: 'start-job.ts' })
+const pay = createFunction('Payments', { entry: 'payments.ts', timeout: Duration.seconds(90) })
+const send = createFunction('Mail', { entry: 'mail.ts' })
 for (const table of [orders, replies]) table.grant(api, 'dynamodb:GetItem', 'dynamodb:PutItem')
 orders.grant(pay, 'dynamodb:GetItem', 'dynamodb:PutItem')
 pay.addToRolePolicy(
@@ -100,6 +101,12 @@ new Schedule(stack, 'Settlement', {
   target: new LambdaInvoke(startJob, { input }),
 })
 addAlarm('JobLost', startJob.metric('AsyncEventsDropped', { statistic: 'Sum' }))
+
+/** Its logs expire, because the message of an uncaught error can contain personal data. */
+function createFunction(id: string, props: NodejsFunctionProps): NodejsFunction {
+  const logGroup = new LogGroup(stack, `${id}Logs`, { retention: RetentionDays.ONE_MONTH })
+  return new NodejsFunction(stack, id, { ...settings, ...props, logGroup })
+}
 
 /** You create the parameter yourself, so that its value is in no template. */
 function grantSecret(name: string, reader: NodejsFunction): void {

@@ -3,5 +3,5 @@ import * as z from 'zod'
 
 export const OrderUnpaid = defineEvent({
   type: 'order.unpaid',
-  schema: z.object({ orderId: z.string(), extendedTo: z.number().optional() }),
+  schema: z.object({ orderId: z.string(), item: z.string().optional(), extendedTo: z.number().optional() }),
 })

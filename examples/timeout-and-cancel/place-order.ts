@@ -13,6 +13,7 @@ export async function handler({ orderId, item }: { orderId: string; item: string
   }
   await outbox.transact({
     writes: [{ Put }],
-    events: [OrderUnpaid.create({ source: 'shop', key: `placed/${orderId}`, data: { orderId }, ...deadline })],
+    // With `item` in the data, another order with this id throws `EVENT_CONFLICT`, instead of passing for a retry.
+    events: [OrderUnpaid.create({ source: 'shop', key: `placed/${orderId}`, data: { orderId, item }, ...deadline })],
   })
 }

@@ -10,9 +10,11 @@ import { eventually, type } from './shell.ts'
 import { removeStack } from './things.ts'
 
 const APP = '--app "node test/e2e/deploy/migration-app.ts"'
-const ORDERS = upTo(12).map((n) => ({ orderId: `o-${n}`, customerId: 'c-1', items: [{ name: 'thé "vert"', n }] }))
+const COUNT = 12
+const ordersOf = (time: string): readonly object[] =>
+  upTo(COUNT).map((n) => ({ orderId: `${time}-${n}`, customerId: 'c-1', items: [{ name: 'thé "vert"', n }] }))
 
-/** Places the same orders with `SendMessage`, and then with `transact`. The consumer stays as it is. */
+/** Places orders with `SendMessage`, and then with `transact`. The consumer stays as it is. */
 export async function migrateProducer(folder: string): Promise<string> {
   const outputs = join(folder, 'migration.json')
   const flags = `--output ${join(folder, 'migration.out')} --require-approval never --outputs-file ${outputs}`
@@ -20,7 +22,7 @@ export async function migrateProducer(folder: string): Promise<string> {
   for (const time of ['before', 'after']) {
     await type(`npx cdk deploy ${APP} -c time=${time} ${flags}`)
     const { TableName, FunctionName } = JSON.parse(await readFile(outputs, 'utf8')).Migrated
-    for (const order of ORDERS) {
+    for (const order of ordersOf(time)) {
       const Payload = JSON.stringify(order)
       const placed = await lambda.send(new InvokeCommand({ FunctionName, Payload }))
       assert.equal(placed.FunctionError, undefined, placed.Payload?.transformToString())
@@ -35,5 +37,5 @@ export async function migrateProducer(folder: string): Promise<string> {
   const { json } = await outbox<{ readonly total: number }>('dead-letters', '--system', 'Migrated')
   assert.equal(json.total, 0)
   await removeStack('Migrated')
-  return `${ORDERS.length} before, and ${ORDERS.length} after`
+  return `${COUNT} before, and ${COUNT} after`
 }

@@ -71,6 +71,16 @@ it('the production stack retains its data, verifies it, and alerts an on-call te
   for (const id of withData.filter((one) => one.startsWith('Outbox'))) expect(JSON.stringify(policies)).toContain(id)
 })
 
+it.each([PAGE, 'README.md'])('the logs of each function in the stack of %s expire', async (page) => {
+  const template = await synthesizeShop(page)
+  const logGroups = template.findResources('AWS::Logs::LogGroup')
+  const retentions = Object.values(template.findResources('AWS::Lambda::Function')).map(
+    ({ Properties }) => logGroups[Properties.LoggingConfig?.LogGroup?.Ref]?.['Properties'].RetentionInDays,
+  )
+
+  expect(new Set(retentions)).toEqual(new Set([30, 90]))
+})
+
 it("the production stack notifies its topic of errors in each consumer's function", async () => {
   const alarms = resourcesOf(await synthesizeShop(PAGE), 'AWS::CloudWatch::Alarm')
 

@@ -51,11 +51,11 @@ it.each<[path: string, data: object, item: object, more?: object]>([
     { pk: 'order/17', orderId: '17', customerId: 'ann' },
   ],
   ['migration/create-task.ts', TASK, { pk: 'task/17', ...TASK }, { priority: 5 }],
-  ['migration/add-user.ts', { userId: '17' }, { pk: 'user/17' }],
+  ['migration/add-user.ts', { userId: '17' }, { pk: 'user/17' }, { requestId: 'r-1' }],
   ['three-services/place-order.ts', PICKED_UP, { pk: 'order/17', ...PICKED_UP }],
   ['three-services/place-order.ts', SHIPPED, { pk: 'order/17', ...SHIPPED }, { address: { zip: '10115', ...EXTRA } }],
   ['campaign/start-campaign.ts', { campaignId: '17', subject: 'Tea' }, { pk: 'campaigns', sk: '17' }],
-  ['timeout-and-cancel/place-order.ts', { orderId: '17' }, { pk: '17', item: 'tea' }, { item: 'tea' }],
+  ['timeout-and-cancel/place-order.ts', { orderId: '17', item: 'tea' }, { pk: '17', item: 'tea' }],
 ])('the example %s takes only named fields', async (path, data, item, more) => {
   const page = await openPage('examples/README.md', { app: ['pk'] })
   for (const name of ['SHOP_TABLE', 'APP_TABLE', 'CAMPAIGNS_TABLE']) vi.stubEnv(name, 'app')

@@ -1,6 +1,6 @@
 import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { DeleteItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, vi } from 'vitest'
@@ -86,14 +86,22 @@ export async function openPage(
   makeReadsStale()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const folder = await writePage(page)
+  const read = async (TableName: string) => {
+    const { Items = [] } = await aws.dynamo.send(new ScanCommand({ TableName }))
+    return Items.map((item) => unmarshall(item))
+  }
   return {
     aws,
     text: await readFile(join(ROOT, page), 'utf8'),
     open: (file: string) => import(join(folder, file)),
     put: (TableName: string, item: object) => aws.dynamo.send(new PutItemCommand({ TableName, Item: marshall(item) })),
-    read: async (TableName: string) => {
-      const { Items = [] } = await aws.dynamo.send(new ScanCommand({ TableName }))
-      return Items.map((item) => unmarshall(item))
+    read,
+    /** Deletes the outbox rows that begin with `prefix`, as TTL does. Their events must have been sent. */
+    expire: async (prefix = '') => {
+      const rows = (await read(aws.outboxTable)).filter(({ pk, expires }) => expires && pk.startsWith(prefix))
+      expect(rows).not.toEqual([])
+      for (const { pk, sk } of rows)
+        await aws.dynamo.send(new DeleteItemCommand({ TableName: aws.outboxTable, Key: marshall({ pk, sk }) }))
     },
   }
 }

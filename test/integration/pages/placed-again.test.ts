@@ -1,5 +1,3 @@
-import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
-import { marshall } from '@aws-sdk/util-dynamodb'
 import { describe, expect, it, vi } from 'vitest'
 import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
@@ -12,18 +10,7 @@ const ORDER = { orderId: '17', customerId: 'ann', sku: 'tea', quantity: 2 }
 
 async function openTables() {
   const page = await openPage('examples/README.md', { shop: ['pk'] })
-  const { aws, read } = page
-  return {
-    ...page,
-    item: async (key: string) => (await read('shop')).find(({ pk }) => pk === key),
-    /** Deletes the outbox rows that begin with `prefix`, as TTL does. */
-    expire: async (prefix = '') => {
-      const rows = (await read(aws.outboxTable)).filter(({ pk, expires }) => expires && pk.startsWith(prefix))
-      expect(rows).not.toEqual([])
-      for (const { pk, sk } of rows)
-        await aws.dynamo.send(new DeleteItemCommand({ TableName: aws.outboxTable, Key: marshall({ pk, sk }) }))
-    },
-  }
+  return { ...page, item: async (key: string) => (await page.read('shop')).find(({ pk }) => pk === key) }
 }
 
 describe('the example shop', () => {

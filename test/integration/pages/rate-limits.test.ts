@@ -85,7 +85,7 @@ describe('the concurrency limit recipes', () => {
     const peaks: Record<string, number> = {}
     let done = 0
     const report = on('report.requested', 'report', async ({ data }) => {
-      const { tenant } = data as { tenant: string }
+      const { tenantId: tenant } = data as { tenantId: string }
       running.push(tenant)
       peaks['all'] = Math.max(peaks['all'] ?? 0, running.length)
       peaks[tenant] = Math.max(peaks[tenant] ?? 0, running.filter((one) => one === tenant).length)
@@ -115,7 +115,7 @@ describe('the concurrency limit recipes', () => {
       BatchSize: 1,
       ScalingConfig: { MaximumConcurrency: 5 },
     })
-    const ungrouped = (tenant: string) => ({ type: 'report.requested', data: { tenant } })
+    const ungrouped = (tenant: string) => ({ type: 'report.requested', data: { tenantId: tenant } })
     expect(await findPeaks(5, 1, ungrouped)).toMatchObject({ all: 5 })
     expect(await findPeaks(5, 10, ungrouped)).toMatchObject({ all: 24 })
   })
@@ -123,6 +123,13 @@ describe('the concurrency limit recipes', () => {
   it.each([1, 10])('limit each tenant to three concurrent events, with a batch size of %i', async (batchSize) => {
     const { reportRequested } = await load('request-report.ts')
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
+  })
+
+  it('accept the same request id from two tenants', async () => {
+    const { reportRequested } = await load('request-report.ts')
+    const { outbox } = openWiredShop()
+    for (const tenant of ['a', 'b'])
+      expect(await outbox.transact({ events: [reportRequested(tenant, 'r-1')] })).toMatchObject({ duplicate: false })
   })
 
   it("detect duplicates although a tenant's events are spread over several groups", async () => {

@@ -404,7 +404,7 @@ describe('the recipe for large payloads in S3 (claim check)', () => {
     const { saveScan } = await open('save-scan.ts')
     const scan = 'x'.repeat(1_100_000)
     const write = (data: unknown) =>
-      createOutbox().transact({ events: [{ source: 'shop', type: 'scan.saved', key: 's-1', data }] })
+      createOutbox().transact({ events: [{ source: 'shop', type: 'scan.saved', key: 'scanned/s-1', data }] })
     await expect(write(scan)).rejects.toThrow('data is too large')
 
     s3.isDenied = true
@@ -419,7 +419,7 @@ describe('the recipe for large payloads in S3 (claim check)', () => {
 
     const named = (await aws.events()).map(({ data }) => `/${Object.values(data as object).join('/')}`)
     const system = { dynamo: aws.dynamo, sqs: aws.sqs, outboxTable: aws.outboxTable, consumers: [] }
-    const report = await forget(system, { source: 'shop', key: 's-1' }, { ...ANN, undelivered: true })
+    const report = await forget(system, { source: 'shop', key: 'scanned/s-1' }, { ...ANN, undelivered: true })
     expect(report).toMatchObject({ row: 'forgotten' })
     expect(named.map((path) => s3.objects.get(path) === scan)).toEqual([true])
     expect(s3.objects.size).toBe(2)

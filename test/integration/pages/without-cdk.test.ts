@@ -57,6 +57,10 @@ it.each([
   ['serverless.yml', 'enables partial batch responses', 'functionResponseType: ReportBatchItemFailures'],
   ['outbox.tf', 'enables partial batch responses', 'function_response_types = ["ReportBatchItemFailures"]'],
   ['index.ts', 'enables partial batch responses', "functionResponseTypes: ['ReportBatchItemFailures']"],
+  ['template.yaml', 'lets its logs expire', 'Properties: { RetentionInDays: 30 }'],
+  ['serverless.yml', 'lets its logs expire', 'logRetentionInDays: 30'],
+  ['outbox.tf', 'lets its logs expire', 'retention_in_days = 30'],
+  ['index.ts', 'lets its logs expire', 'retentionInDays: 30'],
   ['sst.config.ts', 'enables partial batch responses', 'batch: { partialResponses: true }'],
 ])("the deployment sample %s uses the generated template's outputs and %s", async (file, _, setting) => {
   const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>

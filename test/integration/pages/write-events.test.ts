@@ -94,52 +94,78 @@ describe('what a duplicate does', () => {
   })
 })
 
-describe('a booking with a request id and a condition', () => {
-  /** Ann has booked seat 17 with the request r-1. */
-  async function openBooked() {
-    const { aws, open, read } = await openPage('docs/guides/write-events.md', { bookings: ['seatId'] })
-    const { bookSeat } = await open('book-seat.ts')
-    await bookSeat('r-1', '17', 'ann')
+it('paying an invoice again after its key has expired publishes no second event', async () => {
+  const { aws, open, put, expire, delivered } = await openNoting({ invoices: ['orderId'] })
+  const { payInvoice } = await open('pay-invoice.ts')
+  await put('invoices', { orderId: '17' })
+  await payInvoice('17')
+  await aws.idle()
+  await expire()
+
+  expect(await payInvoice('17')).toBe('paid')
+  await aws.idle()
+  expect(delivered).toEqual(['invoice.paid 17'])
+})
+
+describe('a sign-up with a request id and a condition', () => {
+  /** Ann has taken the name `tea` with the request r-1. Each person's password hash stands for their account. */
+  async function openSignedUp() {
+    const { aws, open, read, expire } = await openPage('docs/guides/write-events.md', { users: ['username'] })
+    await aws.deliverTo([{ to: [] }])
+    const { signUp } = await open('sign-up.ts')
+    await signUp('r-1', 'tea', 'hash-of-ann')
+    await aws.idle()
     return {
       aws,
-      book: (requestId: string, customerId: string) => bookSeat(requestId, '17', customerId),
-      cancel: () => aws.dynamo.send(new DeleteItemCommand({ TableName: 'bookings', Key: { seatId: { S: '17' } } })),
-      holders: async () => (await read('bookings')).map(({ customerId }) => customerId),
+      read,
+      expire,
+      signUp: (requestId: string, person: string, name = 'tea') => signUp(requestId, name, `hash-of-${person}`),
+      remove: () => aws.dynamo.send(new DeleteItemCommand({ TableName: 'users', Key: { username: { S: 'tea' } } })),
+      holders: async () => (await read('users')).map(({ passwordHash }) => passwordHash.replace('hash-of-', '')),
     }
   }
 
-  it.each(['ann', 'bob'])('can be made again by %s after a cancellation, and is published once', async (customer) => {
-    const { aws, book, cancel, holders } = await openBooked()
-    await cancel()
-    expect(await repeat(() => book('r-2', customer))).toEqual(['booked', 'booked', 'booked'])
-    expect(await holders()).toEqual([customer])
-    expect(await aws.events()).toMatchObject([{ group: '17' }, { group: '17' }])
+  it.each(['ann', 'bob'])('can be made again by %s after a deletion, and is published once', async (person) => {
+    const { aws, signUp, remove, holders } = await openSignedUp()
+    await remove()
+    expect(await repeat(() => signUp('r-2', person))).toEqual(['created', 'created', 'created'])
+    expect(await holders()).toEqual([person])
+    expect(await aws.events()).toHaveLength(2)
   })
 
-  it('does not report another error as a taken seat', async () => {
-    const { book, cancel } = await openBooked()
-    await cancel()
-    await expect(book('r-1', 'bob')).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+  it('does not report another error as a taken name', async () => {
+    const { signUp } = await openSignedUp()
+    await expect(signUp('r-1', 'bob', 'coffee')).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
-  it('is not overwritten by a second customer', async () => {
-    const { book, holders } = await openBooked()
-    expect(await book('r-2', 'bob')).toBe('taken')
+  it.each([false, true])('succeeds again only for the same request. Key expired: %s', async (isExpired) => {
+    const { aws, signUp, holders, expire } = await openSignedUp()
+    if (isExpired) await expire()
+
+    expect(await signUp('r-2', 'bob')).toBe('taken')
+    expect(await signUp('r-1', 'ann-with-a-new-salt')).toBe('created')
     expect(await holders()).toEqual(['ann'])
+    expect(await aws.events()).toHaveLength(1)
+  })
+
+  it('keeps the secret out of the outbox, and the name out of the key', async () => {
+    const { aws, read } = await openSignedUp()
+    expect(await aws.events()).toMatchObject([{ key: 'signed-up/r-1', data: { username: 'tea' } }])
+    expect(JSON.stringify([await aws.events(), await read(aws.outboxTable)])).not.toContain('hash-of')
   })
 
   it('is not restored by a late retry', async () => {
-    const { book, cancel, holders } = await openBooked()
-    await cancel()
-    expect(await book('r-1', 'ann')).toBe('booked')
+    const { signUp, remove, holders } = await openSignedUp()
+    await remove()
+    expect(await signUp('r-1', 'ann')).toBe('created')
     expect(await holders()).toEqual([])
   })
 
-  it("stays with the next customer after the first one's late retry", async () => {
-    const { book, cancel, holders } = await openBooked()
-    await cancel()
-    await book('r-2', 'bob')
-    await book('r-1', 'ann')
+  it("stays with the next person after the first one's late retry", async () => {
+    const { signUp, remove, holders } = await openSignedUp()
+    await remove()
+    await signUp('r-2', 'bob')
+    await signUp('r-1', 'ann')
     expect(await holders()).toEqual(['bob'])
   })
 })
