@@ -18,7 +18,7 @@ async function openProducer(path: string, name: string, tables: Readonly<Record<
   const [markdown = '', file] = path.split(' ')
   const page = await openPage(file === undefined ? 'examples/README.md' : markdown, tables)
   for (const variable of ['SHOP_TABLE', 'APP_TABLE', 'CAMPAIGNS_TABLE']) vi.stubEnv(variable, 'shop')
-  await page.aws.deliverTo([{ to: [] }])
+  await page.aws.deliverTo([{ to: [{ kind: 'sqs', name: 'all.fifo' }] }])
   const sample = await (file === undefined ? openExample(path) : page.open(file))
   return { ...page, produce: sample[name] }
 }

@@ -111,7 +111,7 @@ describe('a sign-up with a request id and a condition', () => {
   /** Ann has taken the name `tea` with the request r-1. Each person's password hash stands for their account. */
   async function openSignedUp() {
     const { aws, open, read, expire } = await openPage('docs/guides/write-events.md', { users: ['username'] })
-    await aws.deliverTo([{ to: [] }])
+    await aws.deliverTo([{ to: [{ kind: 'sqs', name: 'all.fifo' }] }])
     const { signUp } = await open('sign-up.ts')
     await signUp('r-1', 'tea', 'hash-of-ann')
     await aws.idle()
@@ -143,7 +143,7 @@ describe('a sign-up with a request id and a condition', () => {
     if (isExpired) await expire()
 
     expect(await signUp('r-2', 'bob')).toBe('taken')
-    expect(await signUp('r-1', 'ann-with-a-new-salt')).toBe('created')
+    expect(await signUp('r-1', 'ann')).toBe('created')
     expect(await holders()).toEqual(['ann'])
     expect(await aws.events()).toHaveLength(1)
   })
