@@ -14,6 +14,8 @@ export const isCredential = (name: string): boolean => CREDENTIAL.test(name) || 
 const PARAMETER = /[?&][^\s&#"<>]*[^\s&#"<>'`.,:;)}\\…]/g
 /** A parameter's name. The closing bracket of a nested name, such as `auth[token]`, is not captured. */
 const NAME = /[?&;]([\w.%[\]-]+?)(?:\]|%5D)?=(?=.)/gi
+/** A URL's punctuation as PHP, Go, Java and .NET escape it in JSON, also in nested JSON: `\/`, `\u0026`, `\u003d`. */
+const JSON_ESCAPE = /\\{1,8}(?:\/|u00(2[6f]|3[adf]|40))/gi
 /** The URL in the message of Node's `fetch`. */
 const UNPARSED_URL = /(?<=Failed to parse URL from ) *\S+/g
 /**
@@ -46,6 +48,13 @@ const WEBHOOKS: readonly RegExp[] = [
  * and ky put the request's URL into their error messages. Takes linear time, and a second call changes nothing.
  */
 export function redactUrls(text: string): string {
+  const unescaped = text.replace(JSON_ESCAPE, (_, code) => (code ? String.fromCharCode(parseInt(code, 16)) : '/'))
+  const hidden = hideInUrls(unescaped)
+  // A text without a secret keeps its escapes.
+  return hidden === unescaped ? text : hidden
+}
+
+function hideInUrls(text: string): string {
   return WEBHOOKS.reduce((rest, webhook) => rest.replace(webhook, '$1[hidden]'), text)
     .replace(UNPARSED_URL, hideUnescapedLogin)
     .replace(/:\/\/[^\s/?#"]+@/g, '://[hidden]@')

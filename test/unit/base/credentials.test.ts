@@ -38,6 +38,26 @@ it.each([
     expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
 })
 
+it.each([
+  'https://hooks.slack.com/services/T024BE7LD/B024BE7LH/SECRET',
+  'https://discord.com/api/webhooks/123456789012345678/SECRET',
+  'https://SECRET@db.example/shop',
+  'https://pay.example/v1?page=2&api_key=SECRET',
+])('hides the secret in %s if JSON has escaped its punctuation', (url) => {
+  const asCode = (sign: string) => `\\u00${sign.charCodeAt(0).toString(16)}`
+  const plain = url.replace('SECRET', 'x7kq9m3w')
+  for (const escaped of [
+    plain.replaceAll('/', '\\/'),
+    plain.replaceAll('/', '\\\\\\/'),
+    plain.replace(/[/&=]/g, asCode),
+  ]) {
+    const hidden = redactUrls(`{"url":"${escaped}"}`)
+    expect(hidden).not.toContain('x7kq9m3w')
+    expect(JSON.parse(hidden).url).toBe(url.replace('SECRET', '[hidden]'))
+    expect(redactUrls(hidden)).toBe(hidden)
+  }
+})
+
 it('hides the whole path of a Teams webhook whose `@` is escaped', () => {
   const start = 'https://shop.webhook.office.com/webhookb2/'
   expect(redactUrls(`${start}1b%402c/IncomingWebhook/x7kq9m3w/3d`)).toBe(`${start}[hidden]`)
@@ -46,6 +66,7 @@ it('hides the whole path of a Teams webhook whose `@` is escaped', () => {
 it.each([
   'https://api.shop.example/services/TAX/BILLING/invoice-1',
   'https://api.shop.example/webhooks/0b9e5c1a-7c1e-4a53-9d0e-3f1b2a4c5d6e/retry',
+  'https:\\/\\/api.shop.example\\/v1?page=2\\u0026size=5',
   'https://hooks.shop.example/hooks/01ARZ3NDEKTSV4RRFFQ69G5FAV',
   'https://api.shop.example/api/webhooks/17/deliveries',
   'https://api.shop.example/services/billing/invoices/in_1MtHbELkdIwHu7ixl4OzzPMv',
@@ -108,12 +129,15 @@ it('hides a password before a stored reason is truncated', () => {
 })
 
 // With quadratic time, these would run into the limit that guards against a hang.
-it.each(['a', '?', '.', '?a', '?a=', '&a=b', ';a', '://', '://a:', 'pass_'])('gets through 1 MB of %s', (part) => {
-  for (const start of ['://', '?']) {
-    const text = `${start}${part.repeat(1e6 / part.length)}=b`
-    expect(redactUrls(text) === text).toBe(true)
-  }
-})
+it.each(['a', '?', '.', '?a', '?a=', '&a=b', ';a', '://', '://a:', 'pass_', '\\', '\\/'])(
+  'gets through 1 MB of %s',
+  (part) => {
+    for (const start of ['://', '?']) {
+      const text = `${start}${part.repeat(1e6 / part.length)}=b`
+      expect(redactUrls(text) === text).toBe(true)
+    }
+  },
+)
 
 it.each(['a', '/', ':', '@a', '@a.', '@a.a!'])('gets through an invalid URL with 1 MB of %s', (part) => {
   for (const start of ['', '//', '//me:#']) {
