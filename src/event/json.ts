@@ -24,22 +24,15 @@ const MAX_DATA_LENGTH = 1_048_576
  */
 export const LARGE_DATA = 'Store large data in S3, and put its address into the'
 
-/**
- * Records that a class instance in an event's data was converted to plain JSON. The kind `lossy` means that some of its
- * content was lost.
- */
-export type Conversion = {
-  readonly path: string
-  readonly kind: 'date' | 'instance' | 'lossy'
-  readonly className: string
-}
+/** Records that a class instance in an event's data was converted to plain JSON. */
+export type Conversion = { readonly path: string; readonly kind: 'date' | 'instance' }
 
 /**
  * Serializes a value like `JSON.stringify`: `undefined` properties are omitted, holes and `undefined` in arrays become
  * null, and `toJSON` is called.
  *
  * Throws `INVALID_EVENT` for values that `JSON.stringify` would silently drop or change: functions, symbols, NaN,
- * Infinity, Map, Set, binary data, errors, promises, invalid dates and instances with only private fields. Also throws
+ * Infinity, Map, Set, binary data, errors, promises, invalid dates and instances with private content. Also throws
  * for BigInt, cycles and more than 500 levels of nesting. The error contains the value's path, but never the value.
  * Each class instance is recorded in `converted`.
  */
@@ -90,10 +83,7 @@ function write(given: unknown, position: Position): string | undefined {
 
     const { toJSON } = given as { toJSON?: unknown }
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
-    if (!Array.isArray(given)) {
-      const kind = conversionKind(given, toJSON)
-      position.converted.push({ path, kind, className: Object.getPrototypeOf(given)?.constructor?.name ?? 'Object' })
-    }
+    if (!Array.isArray(given)) position.converted.push({ path, kind: types.isDate(given) ? 'date' : 'instance' })
     if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
   }
 
@@ -117,12 +107,6 @@ function write(given: unknown, position: Position): string | undefined {
         typeof value === 'bigint' ? 'text, such as String(value)' : 'a JSON value, or leave it out',
       )
   }
-}
-
-function conversionKind(instance: object, toJSON: unknown): Conversion['kind'] {
-  const isLossy = typeof toJSON !== 'function' && hidesContent(instance)
-  if (types.isDate(instance)) return 'date'
-  return isLossy ? 'lossy' : 'instance'
 }
 
 function writeObject(value: object, { path, ancestors, room, converted }: Position): string {
@@ -174,15 +158,15 @@ function checkReadable(value: object, path: string): void {
   if (tag !== 'Object' && Object.keys(value).length === 0)
     throw refused(path, `an instance of ${tag}`, 'a plain object or an array with its content')
 
-  if (!isPlain(value) && showsNothing(value) && hidesContent(value))
-    throw refused(path, 'an instance with only private fields', 'a plain object, or give the class a toJSON method')
+  if (isPlain(value) || !hidesContent(value)) return
+  const got = showsNothing(value) ? 'only private fields' : 'a getter for a private field'
+  throw refused(path, `an instance with ${got}`, 'a plain object, or give the class a toJSON method')
 }
 
-/**
- * Matches source code that reads a private field: `this.#field`, a WeakMap lookup, or the helper call that a transpiler
- * generates for it.
- */
-const READS_PRIVATE = /\.#|\.get\(this\)|\(this, ?[\w$]+(, ?"f")?\)/
+/** Matches source code that reads a private field: `this.#field`, or a WeakMap lookup. */
+const READS_PRIVATE = /\.#|\.get\(this\)/
+/** Matches the helper call that a transpiler generates for a private field, but also `total(this, rate)`. */
+const MAY_READ_PRIVATE = /\(this, ?[\w$]+(, ?"f")?\)/
 /** Matches the declaration of a private field in the source code of a class. */
 const DECLARES_PRIVATE = /[{;}\n][ \t]*#[\w$]+\s*[=;}]/
 
@@ -191,14 +175,14 @@ const DECLARES_PRIVATE = /[{;}\n][ \t]*#[\w$]+\s*[=;}]/
  * if the instance has private state but no enumerable properties. A getter that only combines public properties loses
  * nothing.
  *
- * This inspects the getters' source code instead of calling them, because they may have side effects.
+ * This inspects the getters' source code, because they may have side effects. It calls only one that leaves a doubt.
  */
 function hidesContent(instance: object): boolean {
   const isEmpty = Object.keys(instance).length === 0
   for (let owner = instance; Object.getPrototypeOf(owner) !== null; owner = Object.getPrototypeOf(owner))
     for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
       if ((owner === instance && enumerable) || (name === 'constructor' && !isEmpty)) continue
-      if (suggestsHiddenContent(get, value, isEmpty)) return true
+      if (isEmpty ? suggestsHiddenContent(get, value) : get && readsPrivateField(get, instance)) return true
     }
   return false
 }
@@ -211,10 +195,24 @@ function showsNothing(instance: object): boolean {
   })
 }
 
-function suggestsHiddenContent(getter: unknown, value: unknown, isInstanceEmpty: boolean): boolean {
-  if (!isInstanceEmpty) return READS_PRIVATE.test(String(getter))
+function suggestsHiddenContent(getter: unknown, value: unknown): boolean {
   if (getter !== undefined) return true
-  return typeof value === 'function' && [READS_PRIVATE, DECLARES_PRIVATE].some((pattern) => pattern.test(String(value)))
+  const patterns = [READS_PRIVATE, MAY_READ_PRIVATE, DECLARES_PRIVATE]
+  return typeof value === 'function' && patterns.some((pattern) => pattern.test(String(value)))
+}
+
+function readsPrivateField(getter: () => unknown, instance: object): boolean {
+  const source = String(getter)
+  if (READS_PRIVATE.test(source)) return true
+  if (!MAY_READ_PRIVATE.test(source)) return false
+
+  // A copy has no private fields, so a transpiler's helper throws.
+  try {
+    getter.call(Object.create(Object.getPrototypeOf(instance), Object.getOwnPropertyDescriptors(instance)))
+    return false
+  } catch {
+    return true
+  }
 }
 
 function refused(path: string, got: string, allowed: string): OutboxError {

@@ -3,7 +3,6 @@ import type { Conversion } from './json.ts'
 const ADVICE = {
   date: 'a Date, is text. Let the schema take text, as with z.coerce.date() or z.iso.datetime()',
   instance: 'an instance of a class, is plain data. Let the schema take that, and build the instance in a transform',
-  lossy: 'an instance of a class, has no private fields and no getters. Give the class a toJSON method',
 }
 
 /**
@@ -11,8 +10,6 @@ const ADVICE = {
  * Returns an empty string if there is none.
  */
 export function explainMismatch(paths: readonly string[], converted: readonly Conversion[]): string {
-  const cause = converted.find(({ path, kind }) =>
-    paths.some((wrong) => wrong === path || (kind === 'lossy' && wrong.startsWith(`${path}.`))),
-  )
+  const cause = converted.find(({ path }) => paths.includes(path))
   return cause === undefined ? '' : ` Data is checked as JSON, in which ${cause.path}, ${ADVICE[cause.kind]}.`
 }

@@ -48,7 +48,7 @@ export type OutboxOptions = ClientChoice & {
    */
   readonly traceparent?: () => string | undefined
   /**
-   * Receives warnings about a call, for example when fields of an event's data are lost in the conversion to JSON.
+   * Receives warnings about a call, for example when it drops an event whose key was canceled.
    * Default: JSON lines on the console.
    */
   readonly logger?: Logger
@@ -189,7 +189,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
 
-  const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
+  const outbox = { tableName, delivery, region, traceparent, inOrder: callOrderOf(clock) }
   const session = createSession(chooseClient(options))
   const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const watchedCommit = withLocalWatch(tableName, commit)

@@ -3,7 +3,6 @@ import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isText } from '../base/members.ts'
 import { invalidSetting } from '../base/options.ts'
-import { consoleLogger, type Logger } from '../base/telemetry.ts'
 import { convertData, type DataCheck, prepareCheck } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
@@ -29,7 +28,6 @@ export type CommitDeps = {
     readonly region?: string | undefined
     readonly delivery?: DeliveryKind
     readonly inOrder: CallOrder
-    readonly logger?: Logger | undefined
     /** Returns the current W3C `traceparent` header, which is added to each event. */
     readonly traceparent?: (() => string | undefined) | undefined
   }
@@ -71,12 +69,7 @@ export async function openCall(
 
   const created = clock.now()
   const traceparent = hasEvents ? currentTrace(outbox) : undefined
-  const drafted = await draftEvents(request.events, {
-    traceparent,
-    newId: clock.id,
-    now: created,
-    logger: outbox?.logger,
-  })
+  const drafted = await draftEvents(request.events, { traceparent, newId: clock.id, now: created })
   if (drafted === undefined) return undefined
 
   const { drafts, draftOf } = drafted
@@ -162,7 +155,6 @@ type DraftContext = {
   readonly traceparent: string | undefined
   readonly newId: () => string
   readonly now: number
-  readonly logger?: Logger | undefined
 }
 
 /** How far in the future `deliverAt` may be, in milliseconds: one year, allowing for leap years. */
@@ -197,11 +189,11 @@ function draftEvent(
   path: string,
   context: DraftContext,
 ): { draft: Draft; check: DataCheck | undefined } {
-  const { traceparent, newId, now, logger = consoleLogger } = context
+  const { traceparent, newId, now } = context
   const valid = validateEvent(given, path)
   const converted = convertData(given, valid.data, path)
   const { dataText } = converted
-  const check = prepareCheck(given, converted, path, logger)
+  const check = prepareCheck(given, converted, path)
   const headers = headersOf(given, valid.headers, traceparent)
 
   const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)

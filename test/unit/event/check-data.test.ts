@@ -52,6 +52,16 @@ describe('a class instance in the payload', () => {
       return hidden.get(this)
     }
   }
+  const privateGet = (owner: object, field: WeakMap<object, number>) => field.get(owner) ?? throwError('no such field')
+  class Transpiled {
+    id = 1
+    constructor() {
+      hidden.set(this, 1250)
+    }
+    get grams() {
+      return privateGet(this, hidden)
+    }
+  }
   class Money {
     readonly #cents = 5
     cents() {
@@ -84,22 +94,24 @@ describe('a class instance in the payload', () => {
   it.each([
     ['an inherited private field', new Parcel()],
     ['a private field that was compiled to a WeakMap', new Compiled()],
-  ])('causes one warning if JSON serialization loses %s', async (_, value) => {
+    ["a private field behind a transpiler's helper", new Transpiled()],
+  ])('is rejected if it has public fields, and a getter for %s', async (_, value) => {
     for (const way of WAYS)
-      expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
-        stored: { lines: [{ value: { ...value } }] },
-        warnings: [
-          [
-            expect.stringContaining('toJSON'),
-            { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
-          ],
-        ],
+      await expect(write([plain({ lines: [{ value }] })], way)).rejects.toMatchObject({
+        code: 'INVALID_EVENT',
+        message: expect.stringMatching(/a getter for a private field.*toJSON/),
+        details: { path: 'events[0].data.lines[0].value' },
       })
   })
 
-  it('causes no warning if JSON serialization loses nothing', async () => {
+  it('is stored if JSON serialization loses nothing', async () => {
+    const rate = 0.2
+    const tax = ({ price }: { price: number }, factor: number) => price * factor
     class Line {
       price = 2
+      get tax(): number {
+        return tax(this, rate)
+      }
       get total(): number {
         throw new Error(`must not be called: ${this.price}`)
       }
@@ -116,7 +128,7 @@ describe('a class instance in the payload', () => {
       Object.create(null),
       Object(1),
     ]
-    expect((await write([plain(data)])).warnings).toEqual([])
+    expect(await write([plain(data)])).toEqual({ stored: JSON.parse(JSON.stringify(data)), warnings: [] })
   })
 })
 
@@ -135,6 +147,15 @@ describe('a property that the schema strips', () => {
     ['a transform to a string', user.transform((all) => JSON.stringify(all))],
     ['a transform that adds a token', user.transform((all) => ({ ...all, token: 'SECRET' }))],
     ['a transform that unsets it', user.transform((all) => ({ ...all, passwordHash: undefined }))],
+    ['a transform that overwrites it', user.transform((all) => ({ ...all, passwordHash: '***' }))],
+    ['a transform that sets it to null', user.transform((all) => ({ ...all, passwordHash: null }))],
+    [
+      'a Valibot transform that overwrites it',
+      v.pipe(
+        v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) }),
+        v.transform((all) => ({ ...all, passwordHash: '***' })),
+      ),
+    ],
     ['a `preprocess` that reads everything', z.preprocess((all) => structuredClone(all), user)],
     ['an async refinement', user.refine(async () => true)],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
@@ -160,6 +181,16 @@ describe('a property that the schema strips', () => {
       const { stored } = await write([typed(z.object({ lines: z.array(line) }), { lines: [{ ...needed, id }] })])
       expect(stored).toEqual({ lines: [needed] })
     }
+  })
+
+  it('is not stored if it is the only one, and a transform overwrites it', async () => {
+    const mask = (all: { id: string }) => ({ ...all, pin: '****' })
+    for (const schema of [
+      z.object({ id: z.string() }).transform(mask),
+      v.pipe(v.object({ id: v.string() }), v.transform(mask)),
+      type({ '+': 'delete', id: 'string' }).pipe(mask),
+    ])
+      expect((await write([typed(schema, { id: 'a', pin: 'SECRET' })])).stored).toEqual({ id: 'a' })
   })
 
   it('is not stored if its name is `__proto__`', async () => {
@@ -198,6 +229,19 @@ describe('a property that the schema strips', () => {
       const error = await write([typed(schema, data)]).catch((thrown) => thrown)
       expect(error).toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data' } })
       expect(error.message).toContain('does not name: data.passwordHash, data[…][…].cvc. ')
+    })
+
+    it('makes the write fail even if a `preprocess` has read it', async () => {
+      const copying = z.preprocess((all) => structuredClone(all), schema)
+      await expect(write([typed(copying, data)])).rejects.toThrow('does not name: data.passwordHash, data[…][…].cvc. ')
+      expect((await write([typed(copying, declared)])).stored).toEqual(declared)
+    })
+
+    it('a property that a `preprocess` renames, or that the schema allows, is stored', async () => {
+      const rename = ({ user_id, ...rest }: Record<string, unknown>) => ({ ...rest, id: user_id })
+      const given = { user_id: 'u-1' }
+      for (const object of [z.preprocess(rename, z.object({ id: z.string().optional() })), z.looseObject({})])
+        expect((await write([typed(object.transform(transform), given)])).stored).toEqual(given)
     })
 
     it('data without it is stored as it was given', async () => {
@@ -252,16 +296,100 @@ describe("a schema's default", () => {
   })
 })
 
+describe('an optional property that a transform fills in', () => {
+  type Fill = (all: { n: number; token?: string | undefined }) => object
+  const LIBRARIES = {
+    Zod: (fill: Fill) => z.object({ n: z.number().default(1), token: z.string().optional() }).transform(fill),
+    Valibot: (fill: Fill) =>
+      v.pipe(v.object({ n: v.optional(v.number(), 1), token: v.optional(v.string()) }), v.transform(fill)),
+    ArkType: (fill: Fill) => type({ n: 'number = 1', 'token?': 'string' }).pipe(fill),
+  }
+  const storedBy = async (schema: StandardSchema, data: unknown = {}) => (await write([typed(schema, data)])).stored
+
+  it.each(Object.entries(LIBRARIES))('is not stored if the transform always overwrites it, with %s', async (_, of) => {
+    expect(await storedBy(of((all) => ({ ...all, token: 'SECRET' })))).toEqual({ n: 1 })
+  })
+
+  it.each(['Zod', 'ArkType'] as const)('is not stored if %s declares it without a default', async (library) => {
+    const schema = LIBRARIES[library]((all) => ({ ...all, token: all.token ?? 'SECRET' }))
+    expect(await storedBy(schema)).toEqual({ n: 1 })
+    expect(await storedBy(schema, { token: 'given' })).toEqual({ n: 1, token: 'given' })
+  })
+
+  it.each<[string, v.GenericSchema, unknown]>([
+    ['a UUID', v.pipe(v.string(), v.uuid()), '6f1c2a9e-4b7d-4c1e-9a53-0d8e7b2f4c6f'],
+    ['a key with a prefix and a length', v.pipe(v.string(), v.regex(/^sk_[A-Z]{4}==$/)), 'sk_ABCA=='],
+    ['a number', v.number(), 4711],
+    ['an array', v.array(v.string()), ['SECRET']],
+    ['an object', v.object({ kind: v.literal('key'), key: v.string() }), { kind: 'key', key: 'SECRET' }],
+  ])('is not stored if it is %s', async (_, field, token) => {
+    const fill = v.transform((all: { token?: unknown }) => ({ ...all, token }))
+    expect(await storedBy(v.pipe(v.object({ token: v.optional(field) }), fill))).toEqual({})
+  })
+
+  it('is not stored in an array, a union or a named definition, or beside a date', async () => {
+    const card = z
+      .object({ at: z.coerce.date(), token: z.string().optional() })
+      .meta({ id: 'card' })
+      .transform((all) => ({ ...all, token: all.token ?? 'SECRET' }))
+    const given = { cards: [{ at: '2027-01-15' }, 'cash'] }
+    expect(await storedBy(z.object({ cards: z.array(z.union([card, z.string()])) }), given)).toEqual(given)
+  })
+
+  it('is not stored if it replaces a default', async () => {
+    const schema = z.object({ token: z.string().default('none') }).transform(() => ({ token: 'SECRET' }))
+    expect(await storedBy(schema)).toEqual({})
+  })
+
+  it.each<[string, () => unknown]>([
+    ['generated', randomUUID],
+    ['the time as text', () => new Date().toISOString()],
+    ['the time in seconds', () => Math.floor(Date.now() / 1000)],
+  ])('is stored if it is %s, so that each handler gets the same value', async (_, next) => {
+    const field = z.union([z.string(), z.number()]).optional()
+    const schema = z.object({ at: field }).transform(({ at }) => ({ at: at ?? next() }))
+    expect(await storedBy(schema)).toEqual({ at: expect.anything() })
+  })
+
+  it('does not cost a constant default its place', async () => {
+    const upper = z.string().transform((text) => text.toUpperCase())
+    const constants = { currency: 'EUR', kind: 'card', tags: [], limits: { day: 5 } }
+    const zod = z.object({
+      currency: upper.default('EUR'),
+      kind: z.enum(['card', 'cash']).default('card'),
+      tags: z.array(z.string()).default([]),
+      limits: z.object({ day: z.number().default(5) }).prefault({}),
+    })
+    const valibot = v.object({
+      currency: v.optional(v.string(), 'EUR'),
+      kind: v.optional(v.picklist(['card', 'cash']), 'card'),
+      tags: v.optional(v.array(v.string()), []),
+      limits: v.optional(v.object({ day: v.number() }), { day: 5 }),
+    })
+    const arkType = type({
+      currency: ['string', '=', () => 'EUR'],
+      kind: "'card' | 'cash' = 'card'",
+      tags: ['string[]', '=', () => []],
+      limits: [{ day: 'number' }, '=', () => ({ day: 5 })],
+    })
+    for (const schema of [zod, valibot, arkType]) expect(await storedBy(schema)).toEqual(constants)
+  })
+})
+
 describe('the number of runs of a schema for one write', () => {
   async function runsFor(schema: z.ZodType, data: unknown): Promise<number> {
     const validate = vi.fn(schema['~standard'].validate)
-    await write([typed({ '~standard': { version: 1, vendor: 'test', validate } }, data)])
+    await write([typed({ '~standard': { ...schema['~standard'], validate } }, data)])
     return validate.mock.calls.length / 2
   }
   const line = z.object({ sku: z.string() })
 
   it('is one if the schema neither strips nor adds a property', async () => {
     expect(await runsFor(z.object({ at: z.coerce.date(), line }), { at: '2027-01-15', line: { sku: 'a' } })).toBe(1)
+  })
+
+  it('is one if it changes only the values of declared properties', async () => {
+    expect(await runsFor(z.object({ sku: z.string().trim(), n: z.number().catch(0) }), { sku: ' a', n: null })).toBe(1)
   })
 
   it('is three if it strips properties, however many', async () => {
@@ -309,10 +437,10 @@ describe('the error for a payload that fails its schema', () => {
       /data\.a, an instance of a class, is plain data/,
     ],
     [
-      'suggests toJSON if JSON serialization lost a private field',
+      'suggests toJSON for a private field',
       z.object({ a: z.object({ grams: z.number() }) }),
       new Parcel(),
-      /data\.a, an instance.*toJSON/,
+      /data\.a is an instance.*toJSON/,
     ],
     [
       'does not blame JSON serialization for an unrelated missing property',
