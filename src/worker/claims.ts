@@ -19,7 +19,7 @@ import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { decideWait } from './decide.ts'
 import { deadLetterResult } from './handle-row.ts'
-import { noteClaimer } from './owner.ts'
+import { takeSourceAsClaimer } from './owner.ts'
 import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import type { RowResult } from './visit.ts'
@@ -39,8 +39,8 @@ import type { RowResult } from './visit.ts'
 
 export type ClaimerOptions = TableOptions & {
   /**
-   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. All processes that share the work
-   * use the same name.
+   * The name of the consumer: 1–64 letters, digits, `.`, `_` and `-`. Never change it. The first `consumer` and
+   * `handler` that claim from a source own it, and `claim` refuses other names.
    */
   readonly consumer: string
   /** The name of the handler: 1–64 letters, digits, `.`, `_` and `-`. Never change it. */
@@ -97,6 +97,7 @@ export type Claimer = {
    * An empty result means that a pass through the whole backlog found nothing to claim. You also get no events while the
    * handler is paused, or while the outbox table is unavailable or the ledger cannot be read, which is logged. If the
    * ledger works, but the outbox table does not exist or IAM denies reading it, this throws the AWS SDK's error.
+   * It throws `INVALID_SETTING` if another name owns the source.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -145,7 +146,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
   let single: string | undefined
   /** The suspect that this claimer has reserved, and has yet to claim. */
   let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
-  let nameCheck: Promise<void> | undefined
+  let isNameChecked = false
 
   const wait = (row: PendingRow, due: number, { isOwner }: { readonly isOwner: boolean }): Promise<boolean> =>
     schedule.wait(row, decideWait({ row, now: clock.now(), isOwner }, due))
@@ -284,13 +285,15 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       const isSuspectWaiting = (): boolean => suspect !== undefined && open.size > 0
       const isFull = (): boolean => found.length >= limit || isSingleRunning() || isSuspectWaiting()
 
-      nameCheck ??= noteClaimer(table, name)
-      await Promise.all([ledger.pauses.refresh([name]), nameCheck])
+      await ledger.pauses.refresh([name])
       const failure = ledger.pauses.failure(name)
       if (failure !== undefined) {
         reportUnavailable(table, failure, { handler: name })
         return []
       }
+      // This comes second, because a new role can be denied everything until its policy arrives.
+      if (!isNameChecked && !(await takeSourceAsClaimer(table, name))) return []
+      isNameChecked = true
 
       if (suspect !== undefined && clock.now() - suspect.reservedAt >= schedule.renewEveryMs) {
         suspect.reservedAt = clock.now()

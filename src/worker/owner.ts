@@ -10,13 +10,10 @@ import type { WorkerTable } from './table.ts'
 
 type Names = Pick<SourceTaker, 'name' | 'formerName'>
 
-const WORKER_TIMEOUT_MS = 5000
-/** A claimer waits less, because the answer only decides about a warning. */
-const CLAIMER_TIMEOUT_MS = 1000
+const TIMEOUT_MS = 5000
+const TIMED_OUT: LedgerUnavailable = { status: 'unavailable', reason: 'TimeoutError' }
 const BACKOFF = { firstSeconds: 1, capSeconds: 5 }
 
-const OTHER_NAME =
-  'a worker with another name has started on this source; if both run, each event may reach only one of them. For a fan-out, put all handlers into one worker'
 const UNCHECKED = 'cannot check whether another worker owns this source; allow dynamodb:UpdateItem on the ledger'
 
 /**
@@ -25,7 +22,7 @@ const UNCHECKED = 'cannot check whether another worker owns this source; allow d
  */
 export async function takeSource(table: WorkerTable, names: Names, stop: AbortSignal): Promise<boolean> {
   for (let tries = 1; !stop.aborted; tries += 1) {
-    const swap = await swapName(table, names, WORKER_TIMEOUT_MS)
+    const swap = await withinTime(table.clock, TIMEOUT_MS, swapName(table, names), () => TIMED_OUT)
     if (swap.status === 'refused') throw ownedByAnother(table.source, names.name, swap.previous)
     if (swap.status !== 'unavailable') return true
     // A worker can handle events without this permission.
@@ -40,23 +37,33 @@ export async function takeSource(table: WorkerTable, names: Names, stop: AbortSi
   return false
 }
 
-/** Warns if a claimer competes with another claimer, or with a worker other than its consumer. Never rejects. */
-export async function noteClaimer(table: WorkerTable, name: string): Promise<void> {
-  const swap = await swapName(table, { name }, CLAIMER_TIMEOUT_MS)
-  if (swap.status === 'unavailable') return
+/**
+ * Makes a claimer the owner of its source, unless its own worker is. Throws `INVALID_SETTING` if another name owns it.
+ * Returns false if the ledger is unavailable, so that the next claim must try again.
+ */
+export async function takeSourceAsClaimer(table: WorkerTable, name: string): Promise<boolean> {
+  const swap = await swapName(table, { name })
+  if (swap.status === 'unavailable') {
+    if (wasDenied(swap)) table.logger.warn(UNCHECKED, { worker: name })
+    else reportUnavailable(table, swap, { handler: name })
+    return wasDenied(swap)
+  }
 
-  const { previous = name } = swap
-  if (previous !== name && previous !== consumerOf(name))
-    table.logger.warn(OTHER_NAME, { worker: name, otherWorker: previous })
+  const { status, previous = consumerOf(name) } = swap
+  if (status === 'stored' || previous === consumerOf(name)) return true
+  const [consumer, handler] = previous.split('/')
+  const names = `consumer: '${consumer}'${handler === undefined ? '' : ` and handler: '${handler}'`}`
+  throw invalidSetting(
+    'consumer',
+    `and handler are "${name}", but "${previous}" owns the source ${JSON.stringify(table.source)}, and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set ${names}`,
+  )
 }
 
 function swapName(
-  { ledger, clock, tableName, source }: WorkerTable,
+  { ledger, tableName, source }: WorkerTable,
   { name, formerName }: Names,
-  timeoutMs: number,
 ): Promise<NameSwap | LedgerUnavailable> {
-  const swap = ledger.swapWorkerName({ outboxTable: tableName, source, name, formerName }).catch(unavailable)
-  return withinTime(clock, timeoutMs, swap, () => ({ status: 'unavailable', reason: 'TimeoutError' }))
+  return ledger.swapWorkerName({ outboxTable: tableName, source, name, formerName }).catch(unavailable)
 }
 
 /** `stored` is undefined on an emulator that returns no item with a failed condition. */

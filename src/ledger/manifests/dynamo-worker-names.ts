@@ -9,7 +9,7 @@ import { type LedgerTable, manifestKey } from '../format/items.ts'
  * Who owns an event source? The name that the ledger stores for it: a worker's name, or a claimer's `consumer/handler`.
  *
  *   - A worker replaces only its own name, its former name, or that of a claimer with one of these as its consumer.
- *   - A claimer replaces only another claimer's name, so it never locks out a worker that has started.
+ *   - A claimer replaces only its own name, so it never locks out a worker that has started.
  */
 
 export type SourceTaker = {
@@ -57,8 +57,7 @@ export function createWorkerNames({ client, tableName, clock }: LedgerTable): Sw
 
 function mayReplace({ name, formerName = name }: SourceTaker): Pick<UpdateSpec, 'condition' | 'values'> {
   const isNew = 'attribute_not_exists(#worker)'
-  if (name.includes('/'))
-    return { condition: `${isNew} OR contains(#worker, :slash)`, values: { ':slash': { S: '/' } } }
+  if (name.includes('/')) return { condition: `${isNew} OR #worker = :worker` }
 
   const isOwnClaimer = 'begins_with(#worker, :claimer) OR begins_with(#worker, :formerClaimer)'
   return {

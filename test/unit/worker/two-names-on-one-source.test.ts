@@ -4,11 +4,10 @@ import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts
 import { redrive } from '../../../src/ops/index.ts'
 import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { asks, refused } from '../../support/faults/wire.ts'
+import { asks, refused, unanswered } from '../../support/faults/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/setups/wired-workers.ts'
 import { upTo } from '../../support/up-to.ts'
 
-const warningsOf = ({ logs }: WiredWorkers) => logs.filter(({ message }) => String(message).includes('another name'))
 const storesName = asks('UpdateItem', '#worker')
 
 /** Starts and stops a worker. Returns the error with which it was refused, if any. */
@@ -21,7 +20,7 @@ async function tryToStart(kit: WiredWorkers, options: Partial<WorkerOptions>): P
 }
 
 const claimOnce = (kit: WiredWorkers, consumer: string, handler: string) =>
-  kit.answered(createClaimer({ ...kit.shared, consumer, handler }).claim())
+  kit.answered(createClaimer({ ...kit.wired(), consumer, handler }).claim())
 
 describe('a second worker on a source', () => {
   it('is refused if it has another name, so the first gets all events', async () => {
@@ -145,14 +144,16 @@ describe('a claimer', () => {
       await claimOnce(kit, 'mail', 'send')
       expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
     }
-    expect(warningsOf(kit)).toEqual([])
+    expect(await claimOnce(kit, 'mail', 'send')).toEqual([])
   })
 
-  it('of another consumer warns, and does not take the source from a worker', async () => {
+  it('of another consumer is refused, and does not take the source from a worker', async () => {
     const kit = openWiredWorkers()
     await tryToStart(kit, { name: 'mail' })
-    await claimOnce(kit, 'export', 'csv')
-    expect(warningsOf(kit)).toMatchObject([{ worker: 'export/csv', otherWorker: 'mail' }])
+    await expect(claimOnce(kit, 'export', 'csv')).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: `consumer and handler are "export/csv", but "mail" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set consumer: 'mail'.`,
+    })
     expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
   })
 
@@ -165,25 +166,39 @@ describe('a claimer', () => {
     expect(await tryToStart(kit, { name: 'mail', formerName: 'export' })).toBeUndefined()
   })
 
-  it("warns once if two differently named polling loops compete for one source's events", async () => {
+  it.each([
+    ['export', 'json'],
+    ['audit', 'csv'],
+  ])('named %s/%s is refused in each call, so the first claimer gets all events', async (consumer, handler) => {
     const kit = openWiredWorkers()
-    const claimers = ['csv', 'json'].map((handler) => createClaimer({ ...kit.shared, consumer: 'export', handler }))
-    for (const { claim } of [...claimers, ...claimers]) await kit.answered(claim())
-    expect(warningsOf(kit)).toMatchObject([{ worker: 'export/json', otherWorker: 'export/csv' }])
+    await claimOnce(kit, 'export', 'csv')
+    await kit.write({ key: 'k' })
+
+    const { claim } = createClaimer({ ...kit.shared, consumer, handler })
+    for (const _ of upTo(2))
+      await expect(kit.answered(claim())).rejects.toThrow("set consumer: 'export' and handler: 'csv'")
+    expect(await claimOnce(kit, 'export', 'csv')).toHaveLength(1)
   })
 
   it.each([
-    ['is denied', () => Promise.reject(new Error('denied'))],
-    ['hangs', () => new Promise<never>(() => {})],
-  ])('claims events even if the check for competing workers %s', async (_, swapWorkerName) => {
+    ['fails', refused()],
+    ['is not answered', unanswered],
+  ])('claims nothing while the check of its name %s, and checks only until it has an answer', async (_, fault) => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'a' }, { key: 'b' })
+    const { claim } = createClaimer({ ...kit.wired(), consumer: 'export', handler: 'csv' })
+    kit.wire.once(storesName, fault)
+    expect(await kit.answered(claim())).toEqual([])
+    expect(await kit.answered(claim({ limit: 1 }))).toHaveLength(1)
+    expect(await kit.answered(claim())).toHaveLength(1)
+    expect(kit.wire.requests.filter(storesName)).toHaveLength(2)
+  })
+
+  it('whose role may not store its name says so, and claims events', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
-    const claimer = createClaimer({
-      ...kit.shared,
-      ledger: { ...kit.ledger, swapWorkerName },
-      consumer: 'export',
-      handler: 'csv',
-    })
-    expect(await kit.answered(claimer.claim())).toHaveLength(1)
+    kit.wire.always(storesName, refused('AccessDeniedException'))
+    expect(await claimOnce(kit, 'export', 'csv')).toHaveLength(1)
+    expect(kit.logs.map(({ message }) => message)).toContainEqual(expect.stringContaining('dynamodb:UpdateItem'))
   })
 })
