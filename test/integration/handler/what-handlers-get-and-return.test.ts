@@ -6,7 +6,14 @@ import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { systemClock } from '../../../src/base/clock.ts'
-import { type Around, on, permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
+import {
+  type Around,
+  type HandlerContext,
+  on,
+  permanentError,
+  processOnce,
+  retryLater,
+} from '../../../src/consumer/index.ts'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
@@ -37,19 +44,17 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
 describe('a handler with a third parameter', () => {
   const withHandler = (handle: unknown): KitOptions => ({ handlers: [on('order.placed', 'h', handle as never)] })
 
-  it('succeeds with one warning if it returns no promise', async () => {
-    const options = withHandler((_event: unknown, _ctx: unknown, _done: unknown) => {})
-    const kit = await consume(options)
-    expect(kit.row(EVENT, 'h')?.status).toBe('done')
-    expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('gets no callback') }])
-    expect((await consume(options)).lines).toEqual([])
+  it('makes the event a dead letter at once if it returns no promise', async () => {
+    const kit = await consume(withHandler((_event: unknown, _ctx: unknown, _done: unknown) => {}))
+    expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('gets no callback') })
   })
 
   it.each([
     ['returns a promise', async (_event: unknown, _ctx: unknown, _more: unknown) => {}],
     ['gives it a default', (_event: unknown, _ctx: unknown, _more = 1) => {}],
-  ])('causes no warning if it %s', async (_, handle) => {
-    expect((await consume(withHandler(handle))).lines).toEqual([])
+    ['has begun a commit', (_event: unknown, ctx: HandlerContext, _more: unknown) => void ctx.commit([])],
+  ])('succeeds if it %s', async (_, handle) => {
+    expect((await consume(withHandler(handle))).row(EVENT, 'h')?.status).toBe('done')
   })
 })
 
