@@ -80,6 +80,17 @@ describe('OutboxConsumer', () => {
     expect(mappingOf(set).Properties).toMatchObject({ BatchSize: 5, ScalingConfig: { MaximumConcurrency: 20 } })
   })
 
+  it.each([
+    [30, {}, undefined],
+    [90, {}, '90'],
+    [90, { ledgerRetention: Duration.days(40) }, '40'],
+  ])('keeps the ledger as long as a `keepRelayed` of %i days, unless it has its own time', (days, own, expected) => {
+    const stack = new Stack(createApp(), 'Stack')
+    const outbox = new TransactionalOutbox(stack, 'Outbox', { keepRelayed: Duration.days(days) })
+    const { environment } = outbox.addConsumer('Stock', { handler: someFunction(stack), ...own })
+    expect(environment['LEDGER_KEEP_DAYS']).toBe(expected)
+  })
+
   it('warns that it cannot set environment variables on a Lambda alias', () => {
     const stack = new Stack(createApp(), 'Stack')
     const alias = someFunction(stack).addAlias('live') as IFunction
