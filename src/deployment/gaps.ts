@@ -274,7 +274,7 @@ function usedTable({ name, handler, actions, variable }: KnownTable): Gap {
     variable === undefined
       ? ''
       : ` Only \`dev\` sets ${variable}: if your code reads it, add it to the function's \`environment\`, or the event becomes a dead letter.`
-  const text = `${handler} commits to the table ${quote(name)}. Deployed, it runs again and again unless its function has \`table.grant(fn, ${needed})\`.${lacking}${unset}`
+  const text = `${handler} commits to the table ${quote(name)}. ${FAILS}, unless its function has \`table.grant(fn, ${needed})\`.${lacking}${unset}`
   return { id: 'used-table', level: 'info', text }
 }
 

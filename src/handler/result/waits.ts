@@ -6,8 +6,8 @@ import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
 /* Calculates the backoff for retries that do not count as failed attempts. */
 
 /**
- * How many receives the backoff ignores for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
- * 'hold'`). One SQS message triggers all such events of a group, so its receive count says little about any one of
+ * How many receives the backoff ignores for an event that has waited in the ledger behind a dead letter.
+ * One SQS message triggers all such events of a group, so its receive count says little about any one of
  * them. Beyond this count, the delay grows with each receive, so that the message does not reach `maxReceiveCount`
  * within 14 days.
  */

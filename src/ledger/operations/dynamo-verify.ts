@@ -81,7 +81,7 @@ export async function readEventWithResolutions(
 }
 
 /**
- * The event at the front of a group that a dead letter has blocked (`onDeadLetter: 'hold'`). All later events of the
+ * The event at the front of a group that a dead letter has blocked. All later events of the
  * group wait for it. `since` is when it reached the front, in epoch milliseconds, or 0 if that is unknown.
  */
 export type HoldHead = LedgerKey & { readonly since: number }

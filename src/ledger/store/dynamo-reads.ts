@@ -80,7 +80,7 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
 }
 
 /**
- * An event in a group that a dead letter has blocked (`onDeadLetter: 'hold'`): the dead letter itself, or an event
+ * An event in a group that a dead letter has blocked: the dead letter itself, or an event
  * waiting behind it. `letter` is the event's SQS message, as saved in the ledger. If the message exists but the ledger
  * `row` is gone, we cannot tell whether the handler finished the event.
  */

@@ -60,7 +60,7 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
 }
 
 /**
- * Builds the write that puts an event at a position in a group's waiting list (`onDeadLetter: 'hold'`). Without
+ * Builds the write that puts an event at a position in a group's waiting list. Without
  * `event`, it clears the position.
  */
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {

@@ -99,7 +99,7 @@ export function toMessageStored(
 
 /**
  * Builds the writes that delete the SQS message that the ledger has saved for a finished event. They also take the
- * event out of its group's waiting list (`onDeadLetter: 'hold'`), and give its ledger row a normal TTL again.
+ * event out of its group's waiting list, and give its ledger row a normal TTL again.
  */
 export function toMessageDeleted(
   found: RowSnapshot,
