@@ -40,6 +40,7 @@ export default defineConfig([
     // Editors show the comments of the type declarations, which stay.
     outputOptions: { comments: { jsdoc: false } },
     clean: true,
+    copy: ['src/testing/kit/restore-env.cjs'],
     fixedExtension: false,
   },
   /** The command, with everything that it uses. So it adds no dependencies to the package. */

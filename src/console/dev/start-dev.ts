@@ -11,7 +11,7 @@ import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { deleteTables } from '../../testing/dynamodb/own-tables.ts'
 import { createGapWatch } from '../../testing/gap-watch.ts'
 import { type LocalAws, startLocalAws } from '../../testing/kit/local-aws.ts'
-import { THROUGH_TURBOREPO } from '../../testing/kit/process-env.ts'
+import { throughTurborepo } from '../../testing/kit/turborepo.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
 import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
@@ -191,7 +191,7 @@ function consumerSpecs(consumers: readonly DevConsumer[]): string {
 
 function appEnvironment(consumers: readonly DevConsumer[], port: number): Record<string, string> {
   const forCli = { [CONSUMERS_VARIABLE]: consumerSpecs(consumers), [DEV_VARIABLE]: String(port) }
-  return { ...consumers[0]?.env, ...forCli, ...THROUGH_TURBOREPO }
+  return throughTurborepo({ ...consumers[0]?.env, ...forCli })
 }
 
 function consoleOf(

@@ -29,9 +29,10 @@ import { describeFailingHandlers, describePauses } from './failing-handlers.ts'
 import { createHeldGroupWatch, describeHeldGroups } from './held-groups.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { describeOtherRegions } from './other-regions.ts'
-import { shareEnvironment, THROUGH_TURBOREPO } from './process-env.ts'
+import { shareEnvironment } from './process-env.ts'
 import { createProgress } from './progress.ts'
 import { createStarters, type Starters } from './start-parts.ts'
+import { throughTurborepo } from './turborepo.ts'
 import { readWrittenEvents } from './written-events.ts'
 
 export type LocalAwsOptions = {
@@ -59,7 +60,7 @@ export type LocalAwsOptions = {
    */
   readonly dynamoEndpoint?: string
   /**
-   * Sets the `AWS_` variables of `env`, and `TURBO_ENV_MODE`, in `process.env`. Your code's own AWS clients then use the
+   * Sets the `AWS_` variables of `env`, and those for Turborepo, in `process.env`. Your code's own AWS clients then use the
    * kit, and not your account. The variables stay set after `stop`. If they already point to a kit that still runs, they
    * are left alone. Default: true.
    */
@@ -286,7 +287,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const profile = createEmptyProfile()
   // The app's table variables come first, so that ours override them. An app table named `ledger` would also set
   // `LEDGER_TABLE`, which must refer to this package's ledger table, as it does on AWS.
-  const env = { ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env, ...THROUGH_TURBOREPO }
+  const env = throughTurborepo({ ...tableVariables(appTables), ...connectionEnvironment(address), ...profile.env })
   const endSharing = shareEnvironment(env, options.setEnv ?? true)
   const unwatchKeys = watchKeysOf(tables.outboxTable)
   const stopRepeating = options.alwaysRetry ? repeatHandlersOf(tables.ledgerTable) : undefined

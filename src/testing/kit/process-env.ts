@@ -1,7 +1,5 @@
 import { ADDRESS_VARIABLE } from '../../deployment/settings.ts'
-
-/** In its default strict mode, Turborepo 2 removes the kit's variables, and an app would use the user's own AWS account. */
-export const THROUGH_TURBOREPO = { TURBO_ENV_MODE: 'loose' } as const
+import { TURBOREPO_VARIABLES } from './turborepo.ts'
 
 const SQS_ENDPOINT = 'AWS_ENDPOINT_URL_SQS'
 const KITS = Symbol.for('dynamodb-outbox.started-kits')
@@ -22,7 +20,7 @@ function startedKits(): Map<string | undefined, boolean> {
 export function shareEnvironment(env: Readonly<Record<string, string>>, setEnv: boolean): () => void {
   if (setEnv && !pointsAtRunningKit())
     for (const [name, value] of Object.entries(env))
-      if (name.startsWith('AWS_') || name in THROUGH_TURBOREPO) process.env[name] = value
+      if (name.startsWith('AWS_') || TURBOREPO_VARIABLES.includes(name)) process.env[name] = value
 
   startedKits().set(env[SQS_ENDPOINT], true)
   return () => void startedKits().set(env[SQS_ENDPOINT], false)
