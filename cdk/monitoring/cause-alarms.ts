@@ -21,7 +21,8 @@ const SUSTAINED = { threshold: 1, datapoints: [2, 3], missing: TreatMissingData.
 
 /**
  * Defines an alarm on a function's errors plus throttles. Lambda's `Errors` metric alone does not count throttled
- * invocations.
+ * invocations. Neither metric counts other invocation errors, such as a disabled KMS key. Only the alarms on waiting
+ * events and on missing runs report those.
  */
 export function errorsAlarm(handler: IFunction, { id, name, effect }: AlarmSubject): AlarmSpec {
   return {

@@ -135,7 +135,7 @@ function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block
     commandBlock('doctor --fix --yes'),
   ]
   const seeEvents = [
-    '`doctor` does not run your code. If a function does not start, read its log for the error.',
+    '`doctor` does not run your code. If a function does not start, read its log. If that has no error, see "The log is empty" in docs/operate/runbook.md.',
     'To see whether events are being handled, run:',
     commandBlock('status'),
   ]

@@ -48,10 +48,12 @@ import { readAlarms, readTopics } from './read-alarms.ts'
  */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const deployment = await readResources(system, names)
-  return { ...deployment, reservations: await readReservations(deployment) }
+  const [reservations, verifiers] = await Promise.all([readReservations(deployment), readVerifierFunctions(deployment)])
+  const unchecked = [...(deployment.unchecked ?? []), ...verifiers.unchecked]
+  return { ...deployment, reservations, verifierFunctions: verifiers.found, unchecked }
 }
 
-/** Like {@link readDeployment}, but without the reserved concurrency, which costs one more request per function. */
+/** Like {@link readDeployment}, but without the reserved concurrency and the verifier, which cost more requests. */
 export async function readResources(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
   const lambda = createLambdaClient(region)
@@ -82,6 +84,23 @@ export async function readResources(system: OutboxSystem, names: DeployedOutbox)
     topics: await readTopics(region, alarms),
     unchecked: [...unnamedParts(names, system), ...deniedFunctions(consumers)],
   }
+}
+
+/** Reads the functions that the alarms name as verifiers. Never throws, because a role may cover only the others. */
+async function readVerifierFunctions({ region, alarms }: Deployment) {
+  const lambda = createLambdaClient(region)
+  const found: FunctionFacts[] = []
+  const unchecked: UncheckedResource[] = []
+  for (const name of new Set(alarms.flatMap(({ verifier }) => verifier ?? []))) {
+    try {
+      const facts = await readFunction(lambda, name)
+      if (facts !== undefined) found.push(facts)
+    } catch (error) {
+      const advice = 'allow lambda:GetFunctionConfiguration on it, or try again'
+      unchecked.push({ resource: `state of the verifier (${name})`, reason: errorName(error), advice, note: true })
+    }
+  }
+  return { found, unchecked }
 }
 
 /** Reads the reserved concurrency of the functions that exist. Never throws. */
@@ -245,6 +264,12 @@ async function readFunction(
       Timeout = 3,
       Environment,
       CapacityProviderConfig,
+      State,
+      StateReasonCode,
+      StateReason,
+      LastUpdateStatus,
+      LastUpdateStatusReasonCode,
+      LastUpdateStatusReason,
     } = await client.send(command)
 
     const instances = CapacityProviderConfig?.LambdaManagedInstancesCapacityProviderConfig
@@ -260,6 +285,12 @@ async function readFunction(
         [...Object.values(VARIABLES), NO_METRICS_VARIABLE].map((name) => [name, variables[name]]),
       ),
       environmentError: Environment?.Error?.ErrorCode,
+      state: State && { name: State, code: StateReasonCode, reason: StateReason },
+      lastUpdate: LastUpdateStatus && {
+        name: LastUpdateStatus,
+        code: LastUpdateStatusReasonCode,
+        reason: LastUpdateStatusReason,
+      },
     }
   })
 }

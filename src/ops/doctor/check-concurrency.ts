@@ -2,15 +2,7 @@ import { describeShortReservation } from '../../deployment/reservation.ts'
 import { shellQuote } from '../format.ts'
 import { isEnabled } from './check-mappings.ts'
 import { type ConsumerFacts, type Deployment, type Finding, shellFix, uncheckedFinding } from './deployment.ts'
-
-type FunctionToCheck = {
-  readonly title: string
-  readonly name: string | undefined
-  readonly effect: string
-  readonly ownFunction?: true | undefined
-  /** Set if no event is waiting for the function. */
-  readonly isIdle?: boolean
-}
+import { listFunctions } from './functions.ts'
 
 /**
  * Reports each function whose reserved concurrency is 0, so that Lambda throttles all its invocations. There is no
@@ -18,26 +10,8 @@ type FunctionToCheck = {
  * a note if no event waits for the function, as in a standby Region.
  */
 export function checkConcurrency(deployment: Deployment): readonly Finding[] {
-  const { names, consumers, alarms, reservations = [] } = deployment
-  const functions: readonly FunctionToCheck[] = [
-    { title: 'relay', name: names.relay, effect: 'Only the sweeper delivers events, up to 3 minutes late.' },
-    { title: 'sweeper', name: names.sweeper, effect: 'Timers, and events that the relay misses, are not delivered.' },
-    ...alarms.map(({ verifier }) => ({
-      title: 'verifier',
-      name: verifier,
-      effect: 'You are not told about lost events.',
-      isIdle: true,
-    })),
-    ...consumers.map(({ name, handlerName, ownFunction, queue }) => ({
-      title: `consumer ${name}`,
-      name: handlerName,
-      effect: 'No handler runs, and its events wait in the queue.',
-      ownFunction,
-      isIdle: queue?.messages === 0,
-    })),
-  ]
-
-  const stopped = functions.flatMap(({ title, name, effect, ownFunction, isIdle }): Finding[] => {
+  const { reservations = [] } = deployment
+  const stopped = listFunctions(deployment).flatMap(({ title, name, effect, ownFunction, isIdle }): Finding[] => {
     if (name === undefined || !reservations.some((one) => one.name === name && one.reserved === 0)) return []
 
     const shell = `aws lambda delete-function-concurrency --function-name ${shellQuote(withoutQualifier(name))}`

@@ -7,6 +7,7 @@ import { checkConsumerFunction } from './check-consumer-function.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
+import { checkStates, hasUnusableKey } from './check-states.ts'
 import { checkLedgerTable, checkOutboxTable, hasRightKeys } from './check-tables.ts'
 import { checkVerifier } from './check-verifier.ts'
 import {
@@ -33,6 +34,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...checkRelayMapping(deployment),
     ...checkHints(deployment),
     ...checkConcurrency(deployment),
+    ...checkStates(deployment),
     ...checkFunctions(deployment),
     ...consumers.flatMap((consumer) => [
       ...whereDeployed(consumer, checkProcess(consumer)),
@@ -129,6 +131,9 @@ function checkFunction({ title, name, facts, expected, now }: FunctionToCheck): 
   const resource = `${title} (${name})`
   if (facts === undefined)
     return [missingFinding(resource, 'Its events are not processed.', 'TransactionalOutbox, OutboxConsumer.handler')]
+
+  // `checkStates` reports that key.
+  if (hasUnusableKey(facts)) return checkRuntime(resource, facts, now)
 
   if (facts.environmentError !== undefined) {
     const advice = 'allow kms:Decrypt on the key of its variables, then try again'

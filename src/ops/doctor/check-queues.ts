@@ -18,6 +18,7 @@ const LEDGER_DAYS = 30
 
 const NO_QUEUE =
   'New events stay in the outbox table. A deleted queue loses its messages: once it is back, follow "After a queue was purged" in docs/operate/lost-events.md.'
+const NO_COPY = 'Dead letters are kept only in the ledger, and SQS cannot move failing messages out of the queue.'
 
 /**
  * Checks the settings of a consumer's queue and DLQ against each other, the function's timeout, and the ledger's
@@ -28,9 +29,7 @@ export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
   if (queue === undefined) return [missingFinding(`queue ${nameOf(queueUrl)}`, NO_QUEUE, 'OutboxConsumer.queue')]
   if (deadLetterQueue === undefined) {
     const resource = `dead-letter queue ${nameOf(deadLetterQueueUrl)}`
-    return [
-      missingFinding(resource, 'An event that fails for good blocks its group.', 'OutboxConsumer.deadLetterQueue'),
-    ]
+    return [missingFinding(resource, NO_COPY, 'OutboxConsumer.deadLetterQueue')]
   }
 
   return [
@@ -51,7 +50,7 @@ function checkKind(consumer: string, queue: QueueFacts, dead: QueueFacts): reado
       severity: 'error',
       resource: `dead-letter queue ${nameOf(dead.url)}`,
       wrong: `is a ${kindOf(dead)} queue, and the queue of ${consumer} is a ${kindOf(queue)} queue`,
-      effect: 'No dead letter can be stored. An event that fails for good blocks its group.',
+      effect: NO_COPY,
       property: 'OutboxConsumer.deadLetterQueue',
       command: 'the type of a queue cannot be changed: leave out `deadLetterQueue`, and the construct creates one',
     },
@@ -106,7 +105,7 @@ function checkRetention(queue: QueueFacts, dead: QueueFacts): readonly Finding[]
     queueFinding(dead.url, {
       severity: 'error',
       wrong: `keeps messages for ${days(dead)} days, less than the ${days(queue)} days of its queue`,
-      effect: 'Dead letters are deleted before you can redrive them.',
+      effect: 'A dead letter that exists only in this queue can expire before you redrive it.',
       property: 'retentionPeriod of the dead-letter queue',
       attributes: { MessageRetentionPeriod: String(MAX_RETENTION_SECONDS) },
     }),

@@ -27,6 +27,8 @@ export type Deployment = {
    * finished, or if the next one is overdue.
    */
   readonly verifier?: { readonly passDays: number | undefined } | undefined
+  /** The functions that the alarms name as verifiers, if they could be read. */
+  readonly verifierFunctions?: readonly FunctionFacts[]
   readonly consumers: readonly ConsumerFacts[]
   /** The reserved concurrency of each function, if it has one, or the name of the error if it could not be read. */
   readonly reservations?: readonly { readonly name: string; readonly reserved?: number; readonly error?: string }[]
@@ -37,7 +39,13 @@ export type Deployment = {
   readonly unchecked?: readonly UncheckedResource[]
 }
 
-export type UncheckedResource = { readonly resource: string; readonly reason: string; readonly advice: string }
+export type UncheckedResource = {
+  readonly resource: string
+  readonly reason: string
+  readonly advice: string
+  /** Set if `doctor --strict` passes without this check. */
+  readonly note?: true
+}
 
 export type ConsumerFacts = {
   readonly name: string
@@ -93,6 +101,17 @@ export type FunctionFacts = {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** The error code, if Lambda could not return the environment variables. */
   readonly environmentError?: string | undefined
+  /** Lambda's `State`, such as `Active`. */
+  readonly state?: LambdaStatus | undefined
+  /** Lambda's `LastUpdateStatus`, such as `Successful`. */
+  readonly lastUpdate?: LambdaStatus | undefined
+}
+
+/** A status of a function, with the code and the text of Lambda's reason for it. */
+export type LambdaStatus = {
+  readonly name: string
+  readonly code?: string | undefined
+  readonly reason?: string | undefined
 }
 
 export type MappingFacts = {
@@ -229,11 +248,12 @@ export function missingFinding(resource: string, effect: string, property: strin
 }
 
 /** Builds the warning that `doctor` reports for a resource that it could not read. */
-export function uncheckedFinding({ resource, reason, advice }: UncheckedResource): Finding {
+export function uncheckedFinding({ resource, reason, advice, note }: UncheckedResource): Finding {
   const effect = 'It may have problems that are not listed here.'
   return {
     severity: 'warning',
     advice: true,
+    ...(note && { note }),
     resource,
     wrong: `could not be checked (${reason})`,
     effect,

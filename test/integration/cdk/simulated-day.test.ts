@@ -27,8 +27,11 @@ const ALARMS = Object.entries(
       .map((name) => [name, Properties as Alarm] as const) ?? [],
 )
 
-/** What Lambda runs: the consumer, a function that throws at start-up, or another one that reports no failure. */
-type Code = 'consumer' | 'broken' | 'wrong'
+/**
+ * What Lambda runs: the consumer, a function that throws at start-up, or another one that reports no failure. After an
+ * invocation error, it runs nothing, and counts no error.
+ */
+type Code = 'consumer' | 'broken' | 'wrong' | 'nothing'
 
 type World = { readonly shop: WiredShop; readonly write: (key: string, group?: string) => Promise<void>; code: Code }
 
@@ -54,7 +57,7 @@ async function simulate(ms: number, script: (world: World, minute: number) => Pr
     let errors = 0
     for (let batch = queue.receive(10); batch.length > 0; batch = queue.receive(10)) {
       if (world.code === 'broken') errors += 1
-      else for (const { handle = '' } of batch) queue.delete(handle)
+      if (world.code === 'wrong') for (const { handle = '' } of batch) queue.delete(handle)
     }
     shop.skip(end - clock.now())
     return errors
@@ -109,6 +112,14 @@ it.each(['is purged', 'is read by the wrong function'])(
     expect(fired).toEqual({ Unverified: 24 * 60 })
   },
 )
+
+it('OldestMessage fires, and HandlerErrors does not, if Lambda cannot invoke the consumer', async () => {
+  const { fired } = await simulate(HOUR, async (world, minute) => {
+    world.code = 'nothing'
+    await world.write(`order-${minute}`)
+  })
+  expect(fired).toEqual({ OldestMessage: 15 })
+})
 
 describe('HandlerErrors', () => {
   it.each([

@@ -18,6 +18,7 @@ import { consumerEnvironment } from '../../../src/deployment/settings.ts'
 import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
+import type { Finding } from '../../../src/ops/doctor/deployment.ts'
 import { queueName } from '../../../src/ops/store/sqs-queues.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
@@ -59,6 +60,7 @@ async function serveLambda() {
     mapping: {},
     reserved: {} as Record<string, number>,
     concurrencyError: '',
+    denied: '',
   }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
   const FunctionResponseTypes: string[] = []
@@ -102,6 +104,10 @@ async function serveLambda() {
     lambda.accepted.push(now)
     if (lambda.concurrencyError && request.url?.endsWith('/concurrency')) {
       response.writeHead(403, { 'x-amzn-errortype': lambda.concurrencyError }).end('{}')
+      return
+    }
+    if (request.url?.endsWith(`/${lambda.denied}/configuration`)) {
+      response.writeHead(403, { 'x-amzn-errortype': 'AccessDeniedException' }).end('{}')
       return
     }
     if (lambda.ownError && request.url?.includes('/own/')) {
@@ -250,7 +256,8 @@ it('`doctor --strict` notes that it cannot check encrypted filters, and passes',
   expect(out.replaceAll(/\s+/g, ' ')).toContain('could not be checked (encrypted with a KMS key) (note)')
 })
 
-it('`doctor` finds a stopped verifier through the alarm that the constructs deploy', async () => {
+/** Adds an outbox, and the alarms that the constructs deploy. Only they name the verifier. */
+async function deployWithVerifier() {
   const template = synthesise((stack) => {
     new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Shop', { handler: someFunction(stack) })
   })
@@ -263,11 +270,73 @@ it('`doctor` finds a stopped verifier through the alarm that the constructs depl
       Dimensions: [{ Value: outboxTable }],
     })),
   )
+  return lambda
+}
+
+async function findingsLike(pattern: RegExp): Promise<readonly Finding[]> {
+  const { findings }: { findings: Finding[] } = JSON.parse((await doctor('--json')).out)
+  return findings.filter(({ resource, wrong }) => pattern.test(`${resource} ${wrong}`))
+}
+
+it('`doctor` finds a stopped verifier through the alarm that the constructs deploy', async () => {
+  const lambda = await deployWithVerifier()
   lambda.reserved = { OutboxVerifier: 0, OutboxRelay: 0, OutboxSweeper: 0 }
-  const { findings }: { findings: Record<string, string>[] } = JSON.parse((await doctor('--json')).out)
-  expect(findings.filter(({ wrong }) => wrong === 'has a reserved concurrency of 0')).toMatchObject([
+  expect(await findingsLike(/has a reserved concurrency of 0$/)).toMatchObject([
     { resource: 'verifier (OutboxVerifier)', severity: 'warning', note: true },
   ])
+})
+
+it('`doctor` reports each function that Lambda cannot invoke, and notes a verifier that it may not read', async () => {
+  const lambda = await deployWithVerifier()
+  lambda.settings = { State: 'Inactive', StateReasonCode: 'SubnetOutOfIPAddresses', StateReason: 'No address.' }
+  const wrong = 'is in the state Inactive (SubnetOutOfIPAddresses: No address.)'
+  expect(await findingsLike(/state/)).toMatchObject(
+    ['relay (r)', 'sweeper (s)', 'verifier (OutboxVerifier)', 'consumer c0 (function-0)'].map((resource) => ({
+      severity: 'error',
+      resource,
+      wrong,
+    })),
+  )
+
+  lambda.denied = 'OutboxVerifier'
+  expect(await findingsLike(/verifier/)).toMatchObject([
+    { wrong: 'could not be checked (AccessDeniedException)', note: true },
+  ])
+})
+
+it.each([
+  [{ State: 'Active', LastUpdateStatus: 'InProgress' }, EXIT.ok, undefined],
+  [{ State: 'Inactive', StateReasonCode: 'Idle', StateReason: 'The function is idle.' }, EXIT.ok, undefined],
+  [{ State: 'ActiveNonInvocable' }, EXIT.ok, undefined],
+  [{ State: 'Pending', StateReasonCode: 'Restoring' }, EXIT.ok, 'is in the state Pending (Restoring) (note)'],
+  [{ State: 'Deactivated' }, EXIT.ok, 'is in the state Deactivated (note)'],
+  [{ State: 'Failed', LastUpdateStatus: 'Failed' }, EXIT.incomplete, 'is in the state Failed'],
+  [
+    { LastUpdateStatus: 'Failed', LastUpdateStatusReasonCode: 'InvalidSubnet', LastUpdateStatusReason: 'Gone.' },
+    EXIT.incomplete,
+    'could not be updated (InvalidSubnet: Gone.)',
+  ],
+  [
+    { State: 'Active', Environment: { Error: { ErrorCode: 'KMSDisabledException' } } },
+    EXIT.incomplete,
+    'has environment variables whose KMS key is unusable (KMSDisabledException)',
+  ],
+])('`doctor --strict` judges a function with %j', async (settings, exit, wrong) => {
+  const { lambda } = await deploy(1)
+  serveAlarms()
+  lambda.settings = settings
+  const { code, out } = await doctor('--strict')
+  const found = out.replaceAll(/\s+/g, ' ').match(/(?<=consumer c0 \(function-0\) ).*?(?= effect )/g) ?? []
+  expect({ code, found }).toEqual({ code: exit, found: wrong === undefined ? [] : [wrong] })
+})
+
+it.each([[[]], [['--json']]])("`doctor` %j prints Lambda's reason as plain text, and no variable", async (flags) => {
+  const { lambda } = await deploy(1)
+  const Environment = { Variables: { API_KEY: 'hunter2' } }
+  lambda.settings = { State: 'Failed', StateReason: 'one\u001b[2J\u009b\r\ntwo', Environment }
+  const { out, err } = await doctor(...flags)
+  expect(out).toMatch(/Failed\s+\(one.*two\)/s)
+  expect(out + err).not.toMatch(/[^\P{Cc}\n]|hunter2/u)
 })
 
 it.each(['AccessDeniedException', 'InvalidParameterValueException'])(
