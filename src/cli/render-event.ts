@@ -19,7 +19,7 @@ import { rowNames } from '../table/row.ts'
 import type { Field } from './render.ts'
 import { describeChain, namesText } from './render-chain.ts'
 import { describeTotals } from './render-totals.ts'
-import { type Block, fields, notChecked, verbatim } from './report.ts'
+import { type Block, fields, logCommandBlock, notChecked, verbatim } from './report.ts'
 
 export function describeEvent(view: EventView | InternalEventView, { isScanned = false } = {}): Block {
   const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
@@ -66,7 +66,7 @@ export function describeEvent(view: EventView | InternalEventView, { isScanned =
 }
 
 function describeNote(note: string | EventNote): Block {
-  return typeof note === 'string' ? note : [note.text, note.shell !== undefined && verbatim(`  ${note.shell}`)]
+  return typeof note === 'string' ? note : [note.text, note.shell !== undefined && logCommandBlock(note.shell)]
 }
 
 function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>, isScanned: boolean): string {

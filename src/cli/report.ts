@@ -1,3 +1,4 @@
+import { LOGS_INSIGHTS } from '../deployment/logs-advice.ts'
 import { BEFORE_SEPARATOR, fullCommand } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
 import { unicodeEscape } from '../ops/printable.ts'
@@ -80,6 +81,11 @@ export function verbatim(line: string): Block {
 /** Prints a command for the user to copy. It includes the flags that select the system, and is never wrapped. */
 export function commandBlock(command: string, before = '  '): Block {
   return ({ systemFlags }) => `${before}${fullCommand(command, systemFlags)}\n`
+}
+
+/** Prints a command of the AWS CLI that reads a function's log, and what to use where it fails. */
+export function logCommandBlock(shell: string): Block {
+  return [verbatim(`  ${shell}`), indented(LOGS_INSIGHTS)]
 }
 
 /** Ends a dry run by saying how to do it for real. `before` begins the same paragraph. */

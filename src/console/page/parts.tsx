@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext, Fragment } from 'preact'
 import { useContext } from 'preact/hooks'
+import { LOGS_INSIGHTS } from '../../deployment/logs-advice.ts'
 import { fullCommand } from '../../ops/command-line.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import { shellQuote } from '../../ops/format.ts'
@@ -143,8 +144,18 @@ export function Command({ args }: { readonly args: readonly string[] | string })
   return <ShellLine line={`npx ${line}`} />
 }
 
+/** Shows a command of the AWS CLI that reads a function's log, and what to use where it fails. */
+export function LogCommand({ line }: { readonly line: string }) {
+  return (
+    <>
+      <ShellLine line={line} />
+      <small>{LOGS_INSIGHTS}</small>
+    </>
+  )
+}
+
 /** Shows a complete command line with a copy button. */
-export function ShellLine({ line }: { readonly line: string }) {
+function ShellLine({ line }: { readonly line: string }) {
   const copied = useSignal(false)
 
   const copy = async (): Promise<void> => {

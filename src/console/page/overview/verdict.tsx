@@ -6,7 +6,7 @@ import type { RootCause, Screen } from '../../views/banner-line.ts'
 import { useApi } from '../api-client.ts'
 import { Collapsible, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
-import { Command, ErrorAlert, eventAddress, Notes, ShellLine, Time, useAbout } from '../parts.tsx'
+import { Command, ErrorAlert, eventAddress, LogCommand, Notes, Time, useAbout } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
 const STEPS = {
@@ -94,7 +94,7 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
             )}
           </div>
           <div class="step">
-            {shell !== undefined && <ShellLine line={shell} />}
+            {shell !== undefined && <LogCommand line={shell} />}
             {'screen' in next && <a href={next.screen}>{STEPS[next.screen]}</a>}
             {'command' in next && <Command args={next.command} />}
             {'advice' in next && next.advice}

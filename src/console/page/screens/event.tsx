@@ -18,10 +18,10 @@ import {
   eventAddress,
   groupAddress,
   Loading,
+  LogCommand,
   Name,
   NameList,
   Notes,
-  ShellLine,
   SkippedCheckNotes,
   StateLabel,
   useAbout,
@@ -98,9 +98,7 @@ function EventOf() {
               </p>
             ))}
             {event.logCommands.map((shell) => (
-              <p key={shell}>
-                <code>{shell}</code>
-              </p>
+              <LogCommand key={shell} line={shell} />
             ))}
             {earlier && (
               <p>
@@ -145,7 +143,7 @@ function FailedStarts({ event: { owedBy } }: { readonly event: EventDetails }) {
         .map(({ text, shell }) => (
           <div key={text}>
             <p class="failure">{text}:</p>
-            <ShellLine line={shell} />
+            <LogCommand line={shell} />
           </div>
         ))}
     </>
