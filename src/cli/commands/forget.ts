@@ -53,7 +53,7 @@ export function forgetCommand(io: Io): Command {
       const onErase = (): void => {
         hasBegun = true
       }
-      const { report, unerased, trace, warnings } = await withResumption(
+      const { report, unerased, unreachable } = await withResumption(
         io,
         { systemFlags, takesParked: undelivered === true },
         (resumption) => forgetAndTrace(system, ref, request, resumption, onErase).finally(progress.end),
@@ -61,14 +61,9 @@ export function forgetCommand(io: Io): Command {
         if (hasBegun && !io.signal.aborted) printToStderr(io, HALFWAY)
         throw error
       })
-      const unreachable = await trace()
 
       const tally = tallyOf(report)
-      const cautions = [
-        describeUnreachable(unreachable),
-        warnings.map((warning) => `! ${warning}`),
-        isGroup(ref) && ABOUT_TIMERS,
-      ]
+      const cautions = report.warnings?.map((warning) => `! ${warning}`)
       if (options.json) printToStderr(io, cautions)
       const queued = [
         hasLedger(system) ? describeQueued(report, unreachable, options) : describeUnstoppable(report),
@@ -105,6 +100,8 @@ export function forgetCommand(io: Io): Command {
         events: report.events,
         related: report.related,
         unchecked: report.unchecked,
+        warnings: report.warnings,
+        notes: report.notes,
       })
       return {
         json: withTarget(plan, target, tally),
@@ -133,9 +130,6 @@ export function forgetCommand(io: Io): Command {
 
 const HALFWAY =
   '! The erasure stopped halfway. Some data may be deleted, and some may remain. Fix the error below, and run the command again.'
-
-const ABOUT_TIMERS =
-  '! Timers and scheduled events have no group, so --group misses those that a producer wrote. Find them in every source with `search --data --scan --json`. Look up a timer that has fired with `show <source> --timer <name>` too. Then erase each with `forget <id> --related --scan --undelivered`.'
 
 const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
 
@@ -187,17 +181,6 @@ function describeQueued(
   )
 }
 
-function describeUnreachable(unreachable: readonly UnreachableEvent[]): string | false {
-  const names = unreachable.flatMap(({ destinations }) => destinations.map((name) => name ?? 'an unknown destination'))
-  const own = unreachable.some(({ mayReachConsumer }) => mayReachConsumer)
-    ? ' But --undelivered also stops your own consumers behind a topic or bus: they skip the event for good, even if it is not marked as unfinished.'
-    : ''
-  return (
-    unreachable.length > 0 &&
-    `! ${pluralize(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.${own}`
-  )
-}
-
 /** --undelivered works through a ledger, so without one it cannot stop an event that was sent. */
 function describeUnstoppable({ events = [] }: ForgetReport): Block {
   const sent = events.filter(({ queuedFor }) => queuedFor !== undefined).length
@@ -220,6 +203,7 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
   return [
     describeEvents(`The data of ${pluralize(events.length, 'event')} would be deleted for good:`, events),
     describeRelated(report),
+    report.notes,
     notChecked(report),
     open > 0 && warning,
     queued,
@@ -239,7 +223,7 @@ function describeDone(report: ForgetReport, { mayBeMany, none }: ReportInput): B
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
   const what = mayBeMany || events.length > 1 ? `Deleted the data of ${pluralize(events.length, 'event')}` : row
   const others = `${pluralize(entries, 'ledger row')} and ${pluralize(messages, 'message')} in dead-letter queues`
-  const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [none]
+  const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, report.notes] : [none]
   const dead = events.filter((event) => event.deadLetter)
 
   return [
@@ -250,9 +234,6 @@ function describeDone(report: ForgetReport, { mayBeMany, none }: ReportInput): B
     notChecked(report),
   ]
 }
-
-const OUT_OF_REACH =
-  'Source, type, key, group and timer stay until the rows expire. The stream keeps a row for 24 hours after each change. Backups are not changed.'
 
 function remnantText({ where, name, id, text, until }: Remnant): string {
   const end = until === undefined ? '' : `, until ${formatTime(until)} at the latest`

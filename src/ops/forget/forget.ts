@@ -34,6 +34,7 @@ import {
 import { findNamed, findRelated, isGroup } from './select.ts'
 import { type NamedEvent, summarizeEvent } from './summarize-event.ts'
 import { findUnreachable, type UnreachableEvent } from './unreachable.ts'
+import { GROUP_LACKS_TIMERS, unreachableWarnings, WHAT_STAYS } from './what-stays.ts'
 
 export { type GroupRef, isGroup }
 
@@ -101,26 +102,31 @@ export type ForgetReport = WithSkippedChecks & {
   })[]
   /** The places where the event's data remains, or may remain. */
   readonly remains?: readonly Remnant[]
+  /**
+   * What you may have to erase yourself: a group's timers, and the data at destinations that `forget` cannot reach.
+   * Also names message attributes that were lost when a held group was resumed. Absent if there are none.
+   */
+  readonly warnings?: readonly string[]
+  /** What stays of every erased event, such as its key and group. Absent if no event was found. */
+  readonly notes?: readonly string[]
 }
 
 const CONCURRENCY = 8
 
 /**
  * Deletes the data of one event or a whole group, for a privacy request. It covers the outbox, the ledgers with their
- * stored dead letters and cursors, and the dead-letter queues. The selected events are completely deleted if the report
+ * stored dead letters and cursors, and the dead-letter queues. The payloads are gone from these places if the report
  * has neither `remains` nor `unchecked`. A group does not include the timers and scheduled events that a producer
  * wrote, so forget those one by one. For a key, a group or a sequence number, a ledger above 1 MB needs `scanLedgers`.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
- * a dead letter. But after 30 days, a key no longer finds a dead outbox row in a group, such as a worker's dead letter,
- * and the report does not warn about it. Find that row with `listDeadLetters` and its option `data`, and forget it by
- * its id.
+ * a dead letter.
  *
  * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
- * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),
+ * So use an opaque id in a key, group or timer name. This function cannot delete stream records (kept for 24 hours),
  * backups, or data that your handlers have stored. Nor can it delete a message that was sent to another program's
- * queue, a bus, a topic or a custom destination, or keep other programs from reading it. The report does not list these
- * places.
+ * queue, a bus, a topic or a custom destination, or keep other programs from reading it. The report's `notes` and
+ * `warnings` say what stays.
  *
  * You can repeat the call if it fails. Unless `undelivered` is set, it throws `INVALID_USE` if an event is unsent, or a
  * handler has started but not finished it. It also throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
@@ -138,10 +144,8 @@ type TracedReport = {
   readonly report: ForgetReport
   /** The ids of the events that were not erased completely, because the call was aborted. */
   readonly unerased: ReadonlySet<string>
-  /** Finds the destinations that `forget` cannot reach. */
-  readonly trace: () => Promise<readonly UnreachableEvent[]>
-  /** Names the attributes that a message lost when its group was resumed, and unrelated DLQs with delayed messages. */
-  readonly warnings: readonly string[]
+  /** The events that went to destinations which `forget` cannot reach. */
+  readonly unreachable: readonly UnreachableEvent[]
 }
 
 /** One call of `forget`, with its checked arguments. */
@@ -188,12 +192,12 @@ export async function forgetAndTrace(
   const erasure = await eraseEvents(call, dryRun ? [] : events, selection.reused)
 
   const remains = await listRemnants(call, selection, erasure)
+  const unreachable = await traceUnreachable(call.system, recipients, events)
   if (signal?.aborted) call.search.unchecked.add('the rest: the call was aborted')
   return {
-    report: buildReport(call, selection, erasure, { queuedFor, remains }),
+    report: buildReport(call, selection, erasure, { queuedFor, remains, unreachable }),
     unerased: new Set(erasure.unerased.keys()),
-    trace: () => traceUnreachable(call.system, recipients, events),
-    warnings: [...erasure.warnings],
+    unreachable,
   }
 }
 
@@ -404,18 +408,24 @@ type Findings = {
   /** For each event id, the handlers that were sent the event but have not started it. */
   readonly queuedFor: ReadonlyMap<string, readonly string[]>
   readonly remains: readonly Remnant[]
+  readonly unreachable: readonly UnreachableEvent[]
 }
 
 function buildReport(
   { ref, options, search }: ForgetCall,
   { events, related }: Selection,
   erasure: Erasure,
-  { queuedFor, remains }: Findings,
+  { queuedFor, remains, unreachable }: Findings,
 ): ForgetReport {
   const hasOutboxRow = (options.dryRun ? events : erasedEvents(erasure)).some(({ row }) => row !== undefined)
   const isQueued = [...queuedFor.values()].some((handlers) => handlers.length > 0)
   const listsEvents =
     isGroup(ref) || options.related || options.listEvents || options.dryRun || events.length > 1 || isQueued
+  const warnings = [
+    ...unreachableWarnings(unreachable),
+    ...erasure.warnings,
+    ...(isGroup(ref) ? [GROUP_LACKS_TIMERS] : []),
+  ]
 
   return {
     row: hasOutboxRow ? 'forgotten' : 'not-found',
@@ -426,6 +436,8 @@ function buildReport(
       related: undefinedIfEmpty(related),
       remains: undefinedIfEmpty(remains),
       unchecked: undefinedIfEmpty(search.unchecked),
+      warnings: undefinedIfEmpty(warnings),
+      notes: events.length > 0 ? [WHAT_STAYS] : undefined,
     }),
   }
 }

@@ -16,6 +16,7 @@ import { groupRows, readRow } from '../store/dynamo-outbox-rows.ts'
 import { countMessages, deadLetterQueues } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { findReplacedTimers } from './dynamo-replaced-timers.ts'
+import { findOldDeadRows } from './old-dead-rows.ts'
 
 /* Finds the events that a `forget` call selects, and their ancestors and follow-up events. */
 
@@ -44,12 +45,13 @@ type NamedEvents = {
 export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef, search: Search): Promise<NamedEvents> {
   if (isGroup(ref)) return findGroup(system, ref, search)
   const event = await findEvent(system, ref, search)
-  if (event === undefined) return { events: [], isWhole: true }
-
   const reused = reusableNames(ref, event)
-  const earlier = reused && (await findOlder(system, reused, [event], search))
+  const dead = reused !== undefined && 'key' in reused ? await findOldDeadRows(system, reused) : []
+  if (event === undefined) return { events: dead, isWhole: true }
+
+  const earlier = reused && (await findOlder(system, reused, [event, ...dead], search))
   const replaced = await findReplacedTimers(system, event, search)
-  const events = new Map([...replaced, ...(earlier?.events ?? []), event].map((one) => [one.id, one]))
+  const events = new Map([...replaced, ...(earlier?.events ?? []), event, ...dead].map((one) => [one.id, one]))
   return { events: [...events.values()], isWhole: true, ...omitUndefined({ reused }) }
 }
 
@@ -58,11 +60,12 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
  * selection by id. Producers can reuse these values once an outbox row has expired, so they may also match an older
  * dead letter.
  */
-function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
+function reusableNames(ref: EventRef, event: FoundEvent | undefined): RowNames | undefined {
   if ('id' in ref) return undefined
   if (!('key' in ref)) return ref
 
   const { source, key } = ref
+  const names = event?.names
   const { group, sequence } = names ?? {}
   // `ref.key` may really be a group and a sequence number, such as `orders 7`.
   return group === undefined || sequence === undefined || names?.key === key

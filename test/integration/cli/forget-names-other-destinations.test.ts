@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createEventBridgePublisher } from '../../../src/destination/publishers/event-bridge-publisher.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { forgetAndTrace } from '../../../src/ops/forget/forget.ts'
+import { forget as forgetEvent } from '../../../src/ops/index.ts'
 import { createPublisher, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { asks, createWire, refused } from '../../support/faults/wire.ts'
+import { asks, createWire, type Match, refused, type Wire } from '../../support/faults/wire.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
@@ -108,12 +108,21 @@ it.each([
   ['fails', refused()],
   ['returns nothing', async () => undefined],
 ])('erases a partly sent event, although the read for the warning %s', async (_, fault) => {
-  const { send, system } = await openRouted()
-  await send('order.placed', 'own', 'legacy', 'strict')
-  const wire = createWire()
-  const tapped = { ...system, dynamo: wire.tap(system.dynamo) }
-  const { report, trace } = await forgetAndTrace(tapped, { source: 'shop', key: 'k' }, { by: 'ann', undelivered: true })
-  expect(report.row).toBe('forgotten')
-  wire.always(asks('Query'), fault)
-  expect(await trace()).toEqual([])
+  const readsRoutes: Match = (request) =>
+    asks('Query')(request) && JSON.stringify(request.input).includes('"H#sweeper"')
+  const erase = async (wire: Wire) => {
+    const { send, system } = await openRouted()
+    await send('order.placed', 'own', 'legacy', 'strict')
+    const tapped = { ...system, dynamo: wire.tap(system.dynamo) }
+    return forgetEvent(tapped, { source: 'shop', key: 'k' }, { by: 'ann', undelivered: true })
+  }
+  const healthy = createWire()
+  expect((await erase(healthy)).warnings).toEqual([expect.stringContaining('legacy, which `forget` cannot reach')])
+
+  // The erasure needs the earlier reads.
+  let left = healthy.requests.filter(readsRoutes).length
+  const faulty = createWire()
+  faulty.always((request) => readsRoutes(request) && --left <= 0, fault)
+  const report = await erase(faulty)
+  expect([report.row, report.warnings]).toEqual(['forgotten', undefined])
 })

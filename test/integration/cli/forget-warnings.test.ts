@@ -39,8 +39,13 @@ describe.each([
 
     const forget = async (line: string): Promise<{ code: number; words: string }> => {
       const { code, out, err } = await runCommand(['forget', 'shop', ...line.split(' '), ...format, ...world.where])
-      if (format.length > 0 && code !== 2) expect(JSON.parse(out)).toHaveProperty('events')
-      return { code, words: (out + err).replace(/\s+/g, ' ') }
+      if (format.length === 0 || code === 2) return { code, words: (out + err).replace(/\s+/g, ' ') }
+
+      const { warnings = [], ...result } = JSON.parse(out)
+      const words = (JSON.stringify(result) + err).replace(/\s+/g, ' ')
+      expect(result).toHaveProperty('events')
+      for (const warning of warnings) expect(words).toContain(warning)
+      return { code, words }
     }
     return { ...world, mailed, forget }
   }

@@ -3,6 +3,7 @@ import { recordOperatorAction } from '../../../src/ledger/operations/change-ledg
 import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
 import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { forget } from '../../../src/ops/forget/forget.ts'
+import { WHAT_STAYS } from '../../../src/ops/forget/what-stays.ts'
 import { showEvent } from '../../../src/ops/show/show-event.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { sendLetter } from '../../support/dead-letters.ts'
@@ -57,7 +58,7 @@ describe('redrive', () => {
     // Dead rows that are older than `keepRelayed` would be kept, because their order is unknown.
     const created = { N: String(world.aws.clock.now()) }
     await world.putRow({ ...deadAs(orderedRow('g', 2, { redrives: 1, accepted: ['one'] }), 'no'), created })
-    await world.putRow({ ...deadAs(orderedRow('g', 1), 'no'), created })
+    await world.putRow({ ...deadAs(orderedRow('g', 1, { accepted: ['one'] }), 'no'), created })
     await world.putRow(deadAs(orderedRow('g', 3), 'refused'))
     const select = { handler: 'relay', failure: 'no' }
     const order: string[] = []
@@ -162,7 +163,12 @@ describe('forget', () => {
     await world.die({ n: 5 }, 'shop/mail', 'mailbox full')
     expect(await stored()).toContain('secret')
     const act = { by: 'ann', reason: 'request 17' }
-    expect(await forget(world.system, event4, act)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+    expect(await forget(world.system, event4, act)).toEqual({
+      row: 'forgotten',
+      entries: 1,
+      messages: 1,
+      notes: [WHAT_STAYS],
+    })
     expect(await stored()).not.toContain('secret')
     const history = [{ action: 'forget', ...act }]
     const row = { forgotten: expect.any(Number), expires: 2_000_000_000, history }
@@ -208,7 +214,7 @@ describe('forget', () => {
     const letter = { body, group: 'g', deduplicationId: 'd' }
     await sendLetter(world.aws.sqs, world.queue.deadLetterUrl ?? '', letter)
     const report = await forget(world.system, { id: '7' }, { by: 'ann', onEstimate: () => true })
-    expect(report).toEqual({ row: 'forgotten', entries: 0, messages: 1 })
+    expect(report).toEqual({ row: 'forgotten', entries: 0, messages: 1, notes: [WHAT_STAYS] })
   })
 
   it('rereads the outbox row and retries if the row changes concurrently', async () => {
@@ -228,7 +234,12 @@ describe('forget', () => {
     const event9 = { source: 'test', key: 'k9' }
     for (const ref of [event4, event9]) {
       expect(await showEvent(world.system, ref)).toMatchObject({ handlers: [{ failure: 'secret' }], deadLetters: [{}] })
-      expect(await forget(world.system, ref, { by: 'ann' })).toEqual({ row: 'not-found', entries: 1, messages: 1 })
+      expect(await forget(world.system, ref, { by: 'ann' })).toEqual({
+        row: 'not-found',
+        entries: 1,
+        messages: 1,
+        notes: [WHAT_STAYS],
+      })
     }
     expect(await world.row(event9)).not.toHaveProperty('hash')
     expect(world.depths().deadLetters.visible).toBe(0)

@@ -50,20 +50,17 @@ async function openWithDeadRow(days: number): Promise<Shop> {
   return shop
 }
 
-it("a worker's old dead letter outlasts `forget` of its reused key, until `dead-letters --data` finds it", async () => {
+it.each([
+  ['was reused', true],
+  ['was not reused', false],
+])("`forget` erases a worker's old dead letter by a key that %s", async (_, isReused) => {
   const shop = await openWithDeadRow(31)
-  await writeAndWork(shop, 'secret-new')
+  if (isReused) await writeAndWork(shop, 'secret-new')
+
+  await shop.type(`forget shop order/18 --scan ${WORKERS} --yes`, 1)
+  expect(tablesWith(shop, 'secret-old')).toContain('outbox')
 
   await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
-  expect(tablesWith(shop, 'secret-new')).toEqual([])
-  expect(tablesWith(shop, 'secret-old')).toEqual(['outbox'])
-
-  const page = await shop.read('operate/forget.md')
-  page.says(
-    'Look for the key in the `body` of each item of `dead-letters --data --json`, and forget that item by its `id`',
-  )
-  const { items } = JSON.parse((await page.type('dead-letters --data --json', 1)).out)
-  for (const { id, body } of items) if (body.includes(KEY)) await shop.type(`forget ${id} ${WORKERS} --yes`, 0)
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
@@ -76,13 +73,13 @@ it('after a discard, `search` finds that row', async () => {
   expect(tablesWith(shop, 'secret-old')).toEqual(['outbox'])
 
   const page = await shop.read('operate/forget.md')
-  page.says('If you have discarded it, look for its `key` in `search --data --scan --json` instead')
+  page.says('Look for its `key` in `search --data --scan --json`, and forget it by its `id`')
   const { events } = JSON.parse((await shop.type(`search --data --scan --json ${WORKERS}`, 0)).out)
   for (const { id, key } of events) if (key === KEY) await shop.type(`forget ${id} ${WORKERS} --yes`, 0)
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
-it("control: its key finds a worker's dead letter for 30 days", async () => {
+it("its key finds a worker's dead letter that is younger than 30 days", async () => {
   const shop = await openWithDeadRow(29)
 
   await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)

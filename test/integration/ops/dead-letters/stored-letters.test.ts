@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
+import { WHAT_STAYS } from '../../../../src/ops/forget/what-stays.ts'
 import type { RedriveOutcome } from '../../../../src/ops/index.ts'
 import {
   discard,
@@ -332,6 +333,7 @@ it.each([
       row: 'forgotten',
       entries: 1,
       messages: 1,
+      notes: [WHAT_STAYS],
     })
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked })
     allow()

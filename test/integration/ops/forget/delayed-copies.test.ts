@@ -1,8 +1,7 @@
 import { PurgeQueueCommand } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { forgetAndTrace } from '../../../../src/ops/forget/forget.ts'
-import { discard, forget, pause, redrive, replay } from '../../../../src/ops/index.ts'
+import { discard, type ForgetReport, forget, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, type Match, precededBy, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
@@ -12,6 +11,8 @@ const GROUP = { source: 'shop', group: 'g' }
 const ALL = { ...WHY, select: { all: true } } as const
 
 const writes: Match = ({ action }) => /^(Update|TransactWrite)/.test(action)
+
+const aboutDelays = ({ warnings = [] }: ForgetReport) => warnings.filter((text) => text.includes('DelaySeconds'))
 
 type History = (shop: WiredShop) => Promise<unknown>
 
@@ -82,9 +83,9 @@ describe('while a DLQ has a delayed message, `forget`', () => {
   ])('reports that a copy may remain if the event %s', async (_, steps) => {
     const { system } = await play(steps)
     for (const call of ['first', 'second']) {
-      const { report, warnings } = await forgetAndTrace(system, GROUP, options)
+      const report = await forget(system, GROUP, options)
       expect(report.remains, call).toContainEqual(expect.objectContaining({ name: 'c-dead.fifo' }))
-      expect(warnings, call).toEqual([])
+      expect(aboutDelays(report), call).toEqual([])
     }
   })
 
@@ -105,9 +106,9 @@ describe('while a DLQ has a delayed message, `forget`', () => {
   ])('only warns if the event %s', async (_, steps, ref) => {
     const { system } = await play(steps)
     for (const call of ['first', 'second']) {
-      const { report, warnings } = await forgetAndTrace(system, ref, options)
+      const report = await forget(system, ref, options)
       expect([report.remains, report.unchecked], call).toEqual([undefined, undefined])
-      expect(warnings, call).toEqual([expect.stringContaining('c-dead.fifo hides 1 message')])
+      expect(aboutDelays(report), call).toEqual([expect.stringContaining('c-dead.fifo hides 1 message')])
     }
   })
 

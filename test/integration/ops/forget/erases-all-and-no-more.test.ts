@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
+import { WHAT_STAYS } from '../../../../src/ops/forget/what-stays.ts'
 import { discard, type ForgetReport, forget, readStatus, redrive, showEvent } from '../../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/faults/wire.ts'
@@ -189,7 +190,12 @@ describe('a `forget` call', () => {
     shop.outboxRows.put(deadAs(row, 'secret is invalid') as never)
     await redrive(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
     shop.outboxRows.put(deadAs(shop.outboxRows.get('K#shop/k', '-') as never, 'secret is invalid') as never)
-    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 0, messages: 0 })
+    expect(await forget(shop.system, K, ANN)).toEqual({
+      row: 'forgotten',
+      entries: 0,
+      messages: 0,
+      notes: [WHAT_STAYS],
+    })
     expect(shop.inTables('secret')).toEqual([])
     expect(await shop.listed()).toEqual([])
     expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('expires')
@@ -199,7 +205,12 @@ describe('a `forget` call', () => {
     const shop = openWiredShop()
     await shop.order(['k'])
     await discard(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
-    expect(await forget(shop.system, K, WHY)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+    expect(await forget(shop.system, K, WHY)).toEqual({
+      row: 'forgotten',
+      entries: 1,
+      messages: 0,
+      notes: [WHAT_STAYS],
+    })
     expect(shop.search('secret')).toEqual([])
     expect((await showEvent(shop.system, K))?.handlers).toMatchObject([{ history: [{ action: 'forget', ...WHY }] }])
   })
@@ -230,6 +241,7 @@ describe('a `forget` call', () => {
       row: 'not-found',
       entries: 1,
       messages: 1,
+      notes: [WHAT_STAYS],
     })
     expect(shop.rows.items().filter(({ data }) => data !== undefined)).toEqual([])
     expect(shop.deadLetters.depth().visible).toBe(0)
@@ -256,7 +268,12 @@ describe('a `forget` call', () => {
     await shop.deliver()
     shop.deploy({ names: ['mail', 'pay'] })
     await shop.run()
-    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 2, messages: 2 })
+    expect(await forget(shop.system, K, ANN)).toEqual({
+      row: 'forgotten',
+      entries: 2,
+      messages: 2,
+      notes: [WHAT_STAYS],
+    })
     expect(shop.inTables('of-crm')).toEqual(['ledger-c'])
     expect(shop.search('secret')).toEqual([])
   })
@@ -267,7 +284,12 @@ describe('a `forget` call', () => {
     shop.send(cloudEvent('crm', id, 'of-crm'))
     await shop.deliver()
     await shop.run()
-    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+    expect(await forget(shop.system, K, ANN)).toEqual({
+      row: 'forgotten',
+      entries: 1,
+      messages: 1,
+      notes: [WHAT_STAYS],
+    })
     expect(shop.inTables('of-crm')).toEqual(['ledger-c'])
     expect(shop.search('secret')).toEqual([])
   })

@@ -2,6 +2,7 @@ import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/handler/define/handler.ts'
+import { WHAT_STAYS } from '../../../../src/ops/forget/what-stays.ts'
 import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/durations.ts'
 import { asks, precededBy } from '../../../support/faults/wire.ts'
@@ -36,6 +37,26 @@ it('`forget` reports data in the queue until the consumer has received the messa
   expect((await forget(shop.system, K, UNDELIVERED)).remains).toMatchObject([{ where: 'queue' }])
   await shop.run()
   expect(await forget(shop.system, K, UNDELIVERED)).not.toHaveProperty('remains')
+})
+
+it('the result of `forget` says that the key and the group stay, as they do', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.write({ key: 'k', group: 'ann@example.com', data: 'secret' })
+  await shop.relayPending()
+  await shop.run()
+
+  const group = { source: 'shop', group: 'ann@example.com' }
+  for (const dryRun of [true, false])
+    expect(await forget(shop.system, group, { ...ANN, dryRun })).toMatchObject({
+      notes: [expect.stringMatching(/key, group and timer name stay in its outbox and ledger rows/)],
+      warnings: [expect.stringMatching(/^Timers and scheduled events have no group/)],
+    })
+  expect(shop.search('secret')).toEqual([])
+  expect(shop.search('ann@example.com')).not.toEqual([])
+
+  const none = await forget(shop.system, { source: 'shop', key: 'unknown' }, ANN)
+  expect([none.notes, none.warnings]).toEqual([undefined, undefined])
 })
 
 it('`forget` ignores a change of its options during the call', async () => {
@@ -139,7 +160,12 @@ it('`forget` erases the error message of a failed attempt, even if a later attem
   const [id] = await shop.order([1])
   shop.fix()
   await shop.run(MINUTE)
-  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+  expect(await forget(shop.system, { id }, ANN)).toEqual({
+    row: 'forgotten',
+    entries: 1,
+    messages: 0,
+    notes: [WHAT_STAYS],
+  })
   expect(shop.search('secret')).toEqual([])
 })
 
@@ -155,7 +181,12 @@ it('`forget` does not erase a different event that has the same key or id', asyn
     messages: 1,
   })
   expect((await showEvent(shop.system, { id }, { data: true }))?.body).toContain('secret')
-  expect(await forget(shop.system, { id }, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+  expect(await forget(shop.system, { id }, ANN)).toEqual({
+    row: 'forgotten',
+    entries: 1,
+    messages: 1,
+    notes: [WHAT_STAYS],
+  })
   expect(shop.search('of-crm')).toEqual(['ledger-c', 'c-dead.fifo'])
 })
 
@@ -172,6 +203,7 @@ it('forget finds a dead letter by key or group after its outbox row has expired'
     row: 'not-found',
     entries: 1,
     messages: 0,
+    notes: [WHAT_STAYS],
   })
   expect(await forget(shop.system, { source: 'shop', group: 'g' }, ANN)).toMatchObject({ entries: 2 })
   expect((await listDeadLetters(shop.system)).items).toMatchObject([{ key: '4' }])
@@ -188,6 +220,7 @@ it('`forget` by id warns that outbox data may remain unless the caller allows a 
     row: 'forgotten',
     entries: 0,
     messages: 0,
+    notes: [WHAT_STAYS],
   })
 })
 
@@ -216,6 +249,7 @@ it('`forget` finds a custom-format outbox row by the event id that `decode` retu
     row: 'forgotten',
     entries: 1,
     messages: 1,
+    notes: [WHAT_STAYS],
   })
   expect(shop.search('secret')).toEqual([])
   expect(shop.search('other')).toEqual(['outbox', 'ledger-c'])

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError, retryLater } from '../../../../src/consumer/index.ts'
+import { WHAT_STAYS } from '../../../../src/ops/forget/what-stays.ts'
 import { forget, pause, redrive, resume } from '../../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
@@ -77,7 +78,7 @@ describe('`forget` warns that its search was incomplete', () => {
     expect((await forget(system, K, { ...ANN, dryRun: true })).unchecked).toContainEqual(
       expect.stringContaining('ledger of its workers'),
     )
-    expect(await forget(kit.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0 })
+    expect(await forget(kit.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 0, notes: [WHAT_STAYS] })
     expect(JSON.stringify([kit.rows.items(), kit.entries.items()])).not.toContain('secret')
   })
 })
@@ -115,7 +116,12 @@ describe('`forget` reports that data remains in the DLQ', () => {
     expect(messages).toEqual(0)
     expect(remains).toMatchObject([{ where: 'dead-letter queue', name: 'c-dead.fifo' }])
     expect(daysUntil(shop, remains[0]?.until)).toBe(10)
-    expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
+    expect(await forget(shop.system, K, ANN)).toEqual({
+      row: 'forgotten',
+      entries: 1,
+      messages: 1,
+      notes: [WHAT_STAYS],
+    })
   })
 
   it('while another SQS client has the message in flight', async () => {

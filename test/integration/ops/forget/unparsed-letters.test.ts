@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { WHAT_STAYS } from '../../../../src/ops/forget/what-stays.ts'
 import { forget, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/durations.ts'
 import { awsError } from '../../../support/faults/faults.ts'
@@ -47,7 +48,12 @@ describe('`forget` of an event whose message could not be parsed', () => {
     ])
     expect(await unparsedIds(shop)).toEqual([newId])
 
-    expect(await forget(shop.system, { id: newId }, SCAN)).toEqual({ row: 'not-found', entries: 1, messages: 1 })
+    expect(await forget(shop.system, { id: newId }, SCAN)).toEqual({
+      row: 'not-found',
+      entries: 1,
+      messages: 1,
+      notes: [WHAT_STAYS],
+    })
     expect(await forget(shop.system, ERASED, SCAN)).not.toHaveProperty('remains')
     expect(shop.search('secret')).toEqual([])
   })
