@@ -81,3 +81,41 @@ it('a failure that is pasted with its destinations selects only the rows of thos
     expect([(await plan(printed)).planned, (await plan('too large')).planned], name).toEqual([0, 3])
   }
 })
+
+it.each([
+  ['is a dead row too', 'refused', 'mail', 'kept'],
+  ['is still pending', 'failed', 'mail', 'kept'],
+  ['has reached only the same destination', 'refused', 'stock', 'planned'],
+] as const)(
+  '`redrive` checks the order for each destination, if the later event %s',
+  async (_, status, taker, outcome) => {
+    const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+    const { dynamo: client, outboxTable: tableName } = world.system
+    const destination = (name: string) =>
+      createPublisher({
+        name,
+        send: async ({ body }) => {
+          const isOld = JSON.parse(body).subject === 'old'
+          if (name === (isOld ? 'stock' : taker)) return { status: 'accepted' }
+          if (isOld || status === 'refused') return { status: 'refused', reason: 'too large' }
+          throw new Error('down')
+        },
+      })
+    for (const key of ['old', 'new']) await world.write({ key, group: 'g' })
+    world.skip(3 * MINUTE)
+    await createSweeper({
+      client,
+      tableName,
+      routes: [{ to: ['mail', 'stock'].map(destination) }],
+      clock: world.clock,
+    })()
+
+    const plan = async (...flags: string[]) => {
+      const { out } = await runCommand(['redrive', '--handler', 'relay', '--json', ...flags, ...world.where])
+      const [oldest] = JSON.parse(out).outcomes
+      return oldest
+    }
+    expect(await plan()).toMatchObject({ outcome })
+    expect(await plan('--out-of-order')).toMatchObject({ outcome: 'planned' })
+  },
+)
