@@ -3,7 +3,7 @@ import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { formatDuration, formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
-import type { LogHint, Notice } from '../../ops/notice.ts'
+import type { InternalConcern } from '../../ops/notice.ts'
 import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
 import { isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
@@ -18,6 +18,7 @@ import {
   entries,
   fields,
   finalReport,
+  indented,
   notChecked,
   notice,
   printReport,
@@ -63,23 +64,29 @@ function interval(given: string | true): number {
   throw usageError('--watch must be a number of seconds, at least 1.')
 }
 
-type Warning = Pick<Notice, 'text' | 'command'> & LogHint
-
 export function describeStatus(status: InternalStatus, outboxTable: string | undefined): Block {
   const notes = status.notes.filter((note) => !note.isGuess)
-  const problems = worstFirst(status.concerns).map((concern) => ({ ...concern, text: `${concern.text}.` }))
+  const concerns = worstFirst(status.concerns)
+  const next = concerns.find(({ command }) => command !== undefined)?.command
 
-  const next = problems.find(({ command }) => command !== undefined)?.command
-  const describe = ({ text, command, shell }: Warning, n: number): Block => {
-    const comesLater = command === next || command === problems[n + 1]?.command
-    const log = shell !== undefined && shell !== problems[n + 1]?.shell && verbatim(`  ${shell}`)
-    return [`! ${text}`, log, command !== undefined && !comesLater && commandBlock(command)]
+  // A dead letter and the group that it holds are one problem, so such groups are listed under the dead letters.
+  const dead = concerns.findLast(({ kind }) => kind === 'dead')
+  const details = dead === undefined ? [] : concerns.filter(({ about }) => about === 'dead-letter')
+  const problems = concerns.filter((concern) => !details.includes(concern))
+  const lines = problems.flatMap((problem) => (problem === dead ? [problem, ...details] : [problem]))
+
+  const describe = (concern: InternalConcern, n: number): Block => {
+    const { text, command, shell } = concern
+    const comesLater = command === next || command === lines[n + 1]?.command
+    const log = shell !== undefined && shell !== lines[n + 1]?.shell && verbatim(`  ${shell}`)
+    const line = details.includes(concern) ? indented(`${text}.`) : `! ${text}.`
+    return [line, log, command !== undefined && !comesLater && commandBlock(command)]
   }
 
   return finalReport({
-    verdict: verdictOf(status),
+    verdict: verdictOf({ ...status, concerns: problems }),
     list: describeCounts(status, outboxTable),
-    warnings: [...problems.map(describe), ...notes.map(notice), notChecked(status)],
+    warnings: [...lines.map(describe), ...notes.map(notice), notChecked(status)],
     next: next && commandBlock(next, 'Next: '),
   })
 }

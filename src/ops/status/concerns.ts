@@ -15,7 +15,7 @@ import {
   queueName,
   readQueueTimes,
 } from '../store/sqs-queues.ts'
-import { holdText, releaseOf } from '../stored-messages/held-groups.ts'
+import { type HeldGroup, holdText, releaseOf } from '../stored-messages/held-groups.ts'
 import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
@@ -272,10 +272,16 @@ function* aboutHolds({ holds }: StatusFacts, deployed: readonly string[]): Gener
   for (const [n, { hold, release }] of named.entries()) {
     const comesNext = release.text === named[n + 1]?.release.text
     const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`
-    yield { kind: 'held', text, since: hold.since, command: release.command }
+    yield { kind: 'held', text, since: hold.since, command: release.command, ...causeOf([hold]) }
   }
-  if (holds.length > NAMED_HOLDS)
-    yield { kind: 'held', text: pluralize(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
+
+  const more = holds.slice(NAMED_HOLDS)
+  if (more.length > 0)
+    yield { kind: 'held', text: pluralize(more.length, 'more held group'), command: 'dead-letters', ...causeOf(more) }
+}
+
+function causeOf(holds: readonly HeldGroup[]): Pick<InternalConcern, 'about'> {
+  return holds.every(({ state }) => state === 'dead') ? { about: 'dead-letter' } : {}
 }
 
 /**

@@ -46,10 +46,13 @@ export function summarizeHold(head: DeadItem, members: readonly { readonly item:
 
 /** Such as `shop/mail holds group c-7 of shop: 10 parked events behind 3fa9…, for shop/mail and shop/ship`. */
 export function holdText(hold: HeldGroup): string {
+  const holds = `${hold.handler} holds ${groupText(hold)}`
+  if (hold.parked === 0) return `${holds}: later events will wait behind ${shellQuote(hold.id)}`
+
   const parked = pluralize(hold.parked, 'parked event')
   const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellQuote(hold.id)}`
   const who = hold.handlers.length === 0 ? '' : `, for ${new Intl.ListFormat('en').format(waitingHandlers(hold))}`
-  return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}${who}`
+  return `${holds}: ${parked}${why}${who}`
 }
 
 export const HOW_TO_RELEASE =

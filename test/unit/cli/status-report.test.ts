@@ -5,6 +5,7 @@ import type { Notice } from '../../../src/ops/notice.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
 import { DAY } from '../../support/durations.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const NONE = { count: 0, capped: false }
 const LISTS = { consumers: [], sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
@@ -26,6 +27,26 @@ it('prints the verdict first, then the worst problem, and last its command', () 
   const queue = { name: 'shop', queueUrl: 'a.fifo', visible: 5, inFlight: 0, ageMs: DAY, isExplained: true }
   expect(print({ pauses }, [queue])).toMatch(
     /^2 problems need attention\.\nat .*\n! a message.*\n! shop\/pay is paused.*\n.* resume shop\/pay\nNext: .* doctor\n$/,
+  )
+})
+
+const DEAD = { name: 'shop/pay', retrying: 0, waiting: 0, overdue: 0, late: 0, dead: 1, parked: 0, since: 0 }
+const HOLD = { id: 'e1', handler: 'shop/pay', source: 'shop', group: 'g', since: 0, parked: 0, handlers: [] }
+const printHolds = (holds: StatusFacts['holds']): string =>
+  print({ handlers: [{ ...DEAD, failure: 'refused', example: 'e1' }] as never, holds })
+
+it('counts a dead letter and the group that it holds as one problem', () => {
+  expect(printHolds([{ ...HOLD, state: 'dead' }])).toMatch(
+    /^1 problem needs attention\.\n.*\n! 1 dead letter\.\n.*\n {2}shop\/pay holds group g of shop: later events will wait behind e1\. To release.*\nNext: .* redrive e1\n$/s,
+  )
+  expect(printHolds(upTo(7).map((n) => ({ ...HOLD, group: `g${n}`, state: 'dead' })))).toMatch(
+    /^1 problem needs attention\..*\n {2}2 more held groups\./s,
+  )
+})
+
+it('counts a held group without a dead letter as a problem of its own', () => {
+  expect(printHolds([{ ...HOLD, state: 'parked', parked: 2 }])).toMatch(
+    /^2 problems need attention\..*\n! shop\/pay holds group g of shop: 2 parked events, and no dead letter/s,
   )
 })
 
