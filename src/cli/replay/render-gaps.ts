@@ -23,11 +23,11 @@ export function describeSearchGaps({ absent, writtenBefore }: FilterGaps): Block
 
 export function describeReplayGaps(
   { absent, writtenBefore, sentAfter }: FilterGaps,
-  { source, type, group, missing, withEvents, withDiscarded }: ReplayOptions,
+  { source, type, group, missing, withEvents, withDiscarded, force }: ReplayOptions,
 ): Block {
   // Only the selected groups were read, so their names may be the mistake.
   const absentInGroups = Object.keys(absent).length > 0 && `! Nothing matches${asFlags({ ...absent, group })}.`
-  const flags = asFlags({ missing, 'with-events': withEvents, 'with-discarded': withDiscarded })
+  const flags = asFlags({ missing, 'with-events': withEvents, 'with-discarded': withDiscarded, force })
   const byId = flags === '' ? 'by id' : `by id, with${flags}`
   const search = commandLine('search', [], { source, type })
 

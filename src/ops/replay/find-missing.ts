@@ -33,7 +33,7 @@ export async function chooseMissing(
   if (isForgotten === undefined)
     throw new OutboxError(
       'INVALID_USE',
-      `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without --missing to run all of them. Finished events then run again. A handler that is not idempotent, such as one that charges a card, applies its change twice. If the consumer had another ledger before, deploy it with that one instead.`,
+      `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without --missing to run all of them, with --force unless they are \`replayable\`. Finished events then run again. A handler that is not idempotent, such as one that charges a card, applies its change twice. If the consumer had another ledger before, deploy it with that one instead.`,
     )
 
   const handlers = [...new Set(options.handlers)]

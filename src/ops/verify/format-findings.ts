@@ -125,7 +125,7 @@ export function orderWarning(groups: number): string {
 }
 
 export const REPLAY_WARNING =
-  'A replay runs finished events again. It suits only handlers that keep the latest state: one that is not idempotent, such as one that charges a card, applies its change twice. Each command below is a dry run. Change its --handler to name exactly the handlers that write the item.'
+  'A replay runs finished events again, so it suits only handlers that keep the latest state. Each command below is a dry run. Change its --handler to name exactly the handlers that write the item. Unless they are `replayable`, it also needs --force, which is safe only if a second run does no harm.'
 
 /** Builds the warning for a group that a repair can reorder, with a dry-run `replay` command to restore the order. */
 export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {

@@ -64,6 +64,30 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
 })
 
+it('`verify --repair` says when its replay needs --force, and that command then restores the order', async () => {
+  const { type, run, runs, where } = await open()
+  const { out, words } = await type('--repair', '--yes')
+  expect(words).toContain('Unless they are `replayable`, it also needs --force')
+  await run()
+
+  const [, from = ''] = /replay .* --from (\S+) --again/.exec(out) ?? []
+  const replay = [
+    'replay',
+    '--source',
+    'shop',
+    '--group',
+    'customer 7',
+    '--handler',
+    'shop/pay',
+    '--from',
+    from,
+    '--again',
+  ]
+  expect(await runCommand([...replay, '--force', '--yes', ...where])).toMatchObject({ code: 0 })
+  await run()
+  expect(runs).toEqual(['pay 2', 'pay 1', 'pay 1', 'pay 2'])
+})
+
 it('`verify` keeps --after-seconds and --except in suggested commands', async () => {
   const { handler } = createRecorder()
   const services = { shop: { handlers: [handler('pay')] }, audit: { handlers: [handler('log')] } }

@@ -75,7 +75,7 @@ export function collectLossWarnings(
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
       declined > 0 &&
-        `Not sent to a handler whose \`when\` was false: ${pluralize(declined, 'event')}. To ask it again, replay by id, without --missing. \`search --json\` marks such events as \`declined\`.`,
+        `Not sent to a handler whose \`when\` was false: ${pluralize(declined, 'event')}. To ask it again, replay by id, without --missing. That needs --force, unless the handler is \`replayable\`. \`search --json\` marks such events as \`declined\`.`,
       redriven.events > 0 &&
         `Not sent: ${pluralize(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellQuote(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
       wasBehind &&

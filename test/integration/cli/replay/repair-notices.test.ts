@@ -430,9 +430,11 @@ describe('an event that was sent long after it was written', () => {
     const { type } = await openPayday()
 
     for (const period of ['--from 1d', '--to 1d'])
-      expect((await type(`${REPLAY} ${period} --with-events --scan`)).said).toContain('by id, with --with-events.')
+      expect((await type(`${REPLAY} ${period} --with-events --scan`)).said).toContain(
+        'by id, with --with-events --force.',
+      )
     expect((await type(`${REPLAY} --from 1d --missing --with-events --scan`)).said).toContain(
-      'by id, with --missing --with-events.',
+      'by id, with --missing --with-events --force.',
     )
   })
 
@@ -618,7 +620,9 @@ describe('--missing', () => {
     await shop.order(4)
     deploy('')
 
-    expect((await shop.type(`${REPLAY} --missing --scan`)).said).toMatch(/replay by id, without --missing.*`declined`/)
+    expect((await shop.type(`${REPLAY} --missing --scan`)).said).toMatch(
+      /replay by id, without --missing\. That needs --force.*`declined`/,
+    )
     const { events } = JSON.parse((await shop.type('search --json')).out)
     const declined = events.filter(({ handlers }: { handlers: { declined?: true }[] }) => handlers[0]?.declined)
     await shop.type(`replay ${declined.map(({ id }: { id: string }) => id).join(' ')} --handler shop/pay --yes`)
