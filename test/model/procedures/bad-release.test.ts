@@ -116,7 +116,7 @@ describe.each(['a-handler-did-nothing', 'a-handler-wrote-wrong-items'])('a paid 
     isBad = false
 
     const page = await shop.read(`${PAGE}#${section}`)
-    page.says('**every handler that writes these items.**')
+    page.says('Find every handler that writes these items.')
     const printed = await quoted(`${PAGE}#a-handler-wrote-wrong-items`, 'replay --source ')
     const replay = printed.replace(' shop/settle-invoice', others)
     expect((await shop.type(replay)).words).toContain('Add --yes')

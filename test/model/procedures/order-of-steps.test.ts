@@ -103,10 +103,10 @@ describe('a paused handler has two wrong events', () => {
   async function discard(resumes: 'after all' | 'after each'): Promise<string[]> {
     const shop = openShop(SEED)
     shop.traffic.isOn = false
-    for (const name of ['duplicates', 'timers', 'wrong-data']) {
-      const page = await shop.read(`operate/repair-${name}.md`)
-      page.says('finish the pauses and discards for **all** batches before you resume a handler')
-    }
+    for (const name of ['duplicates', 'timers', 'wrong-data'])
+      (await shop.read(`operate/repair-${name}.md`)).says('(bad-release.md#resume-and-check)')
+    const page = await shop.read('operate/bad-release.md#resume-and-check')
+    page.says('finish the pauses and discards for all batches before you resume a handler')
     await shop.type('pause shop/confirm --reason "bad release" --yes')
     await shop.pass(MINUTE)
     await placeInGroup(shop, 'wrong', 'also-wrong', 'right')
