@@ -19,12 +19,12 @@ import {
   fields,
   finalReport,
   indented,
+  logCommandBlock,
   notChecked,
   notice,
   printReport,
   type Report,
   table,
-  verbatim,
 } from '../report.ts'
 
 export function statusCommand(io: Io): Command {
@@ -78,7 +78,7 @@ export function describeStatus(status: InternalStatus, outboxTable: string | und
   const describe = (concern: InternalConcern, n: number): Block => {
     const { text, command, shell } = concern
     const comesLater = command === next || command === lines[n + 1]?.command
-    const log = shell !== undefined && shell !== lines[n + 1]?.shell && verbatim(`  ${shell}`)
+    const log = shell !== undefined && shell !== lines[n + 1]?.shell && logCommandBlock(shell)
     const line = details.includes(concern) ? indented(`${text}.`) : `! ${text}.`
     return [line, log, command !== undefined && !comesLater && commandBlock(command)]
   }

@@ -132,7 +132,7 @@ export function judgeStatus(
         text:
           `${name} has ${pluralize(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, because Lambda throttles it or after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${formatDuration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. For the error of a failed start, or "ledger unavailable" if the function cannot use its ledger, read its log.`,
+          `${visibilityMs === undefined ? '' : ` (${formatDuration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its state and concurrency. For an error of its start-up code, or "ledger unavailable" if the function cannot use its ledger, read its log.`,
         logOf: { queueUrl },
       })),
     ],

@@ -59,6 +59,7 @@ describe.each([
 
     const { json, text, causes } = await read()
     expect(text.split('\n').filter((line) => logOf('c').test(line))).toEqual([expect.stringMatching(/--output text$/)])
+    expect(text.match(/--output text\n.*Infrequent Access, use Logs Insights/g)).toHaveLength(1)
     expect(causes).toMatchObject([
       {
         text: expect.stringContaining(READ_LOG),
