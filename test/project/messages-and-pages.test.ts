@@ -36,6 +36,7 @@ const REFERENCED: readonly string[] = [
   `${RUNBOOK}#later-events`,
   `${RUNBOOK}#sweepererrors`,
   `${RUNBOOK}#verifierlate`,
+  `${RUNBOOK}#the-log-is-empty`,
   'docs/reference/deployment.md#invoke-an-alias',
   'docs/reference/deployment.md#renames-and-moves',
   'docs/reference/deployment.md#replace-a-consumer-or-its-queue',
