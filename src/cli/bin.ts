@@ -4,7 +4,15 @@ import { PACKAGE_VERSION } from '../base/version.ts'
 import { currentDeadline } from './client-settings.ts'
 import { EXIT } from './io.ts'
 import { createOutput } from './output.ts'
-import { runCli } from './run-cli.ts'
+
+if (Number.parseInt(process.version.slice(1), 10) < 22) {
+  process.stderr.write(
+    `error: dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}. Upgrade it, or run npm install --save-dev node@24.\n`,
+  )
+  process.exit(EXIT.refused)
+}
+// Only after that check, because some of its libraries throw while they load on an older Node.js.
+const { runCli } = await import('./run-cli.ts')
 
 const interrupted = new AbortController()
 // Only `dev`, `console` and `status --watch` write to stdout before they have finished, and they end with it. A closed stderr

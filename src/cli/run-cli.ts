@@ -35,13 +35,6 @@ const HELP = { subcommandTerm: (command: Command) => command.name(), minWidthToW
 
 /** Runs a command and returns its exit code. Never throws. */
 export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>, version: string): Promise<ExitCode> {
-  if (Number.parseInt(process.version.slice(1), 10) < 22) {
-    given.err(
-      `error: dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}. Upgrade it, or run npm install --save-dev node@24.\n`,
-    )
-    return EXIT.refused
-  }
-
   let code: ExitCode = EXIT.ok
   const io: Io = {
     ...given,

@@ -1,5 +1,7 @@
+import { spawnSync } from 'node:child_process'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest'
 import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { explainError } from '../../../src/cli/explain-error.ts'
@@ -223,8 +225,11 @@ it('`status` explains why a queue could not be read', () => {
   expect(words).toMatch(/shop │ \? │ \? │ \? │/)
 })
 
-it('the CLI prints the minimum Node.js version when run on an older version', async () => {
-  const old = vi.spyOn(process, 'version', 'get').mockReturnValue('v20.19.0')
-  expect(await said('status')).toContain('needs Node.js 22 or newer, but this is v20.19.0')
-  old.mockRestore()
+it('the CLI names the minimum Node.js version before it loads a library that an older one cannot run', () => {
+  const node20 = `Object.defineProperty(process, 'version', { value: 'v20.19.0' }); delete Iterator.prototype.filter`
+  const bin = join(import.meta.dirname, '../../../src/cli/bin.ts')
+  const { status, stderr } = spawnSync(process.execPath, ['--import', `data:text/javascript,${node20}`, bin, 'status'])
+
+  expect(String(stderr)).toMatch(/^error: dynamodb-outbox needs Node.js 22 or newer, but this is v20.19.0/)
+  expect(status).toBe(EXIT.refused)
 })
