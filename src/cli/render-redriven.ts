@@ -113,7 +113,7 @@ export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Blo
 }
 
 const KEPT_FOR_ORDER =
-  'so their dead letters are kept: a redrive can overwrite a newer state. Follow "Later events" in the runbook, and then discard them, or add --out-of-order.'
+  'so their dead letters are kept: a redrive can overwrite a newer state. If the handler only notifies, add --out-of-order. Otherwise follow "Later events" in the runbook.'
 
 const OVERTAKEN = { yes: 'were handled or are on their way', unknown: 'may have been handled' } as const
 
