@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path'
  * break `node -r ts-node/register app.ts`.
  */
 
-const OUR_FLAGS = /--require="[^"]*restore-env\.cjs" --conditions=local-aws-env-[\w-]+ ?/g
+const OUR_FLAGS = /--require="(?:[^"\\]|\\.)*restore-env\.cjs" --conditions=local-aws-env-[\w-]+ ?/g
 
 export const TURBOREPO_VARIABLES: readonly string[] = ['TURBO_ENV_MODE', 'NODE_OPTIONS']
 
@@ -27,7 +27,9 @@ export function throughTurborepo(env: Readonly<Record<string, string>>): Record<
   const script = join(import.meta.dirname ?? '', 'restore-env.cjs')
   if (!isInTurborepo(process.cwd()) || !existsSync(script)) return loose
 
-  const copy = Buffer.from(JSON.stringify(loose)).toString('base64url')
+  // Turborepo sets `TURBO_HASH` for each task. The task in which we run needs nothing restored.
+  const task = process.env['TURBO_HASH']
+  const copy = Buffer.from(JSON.stringify({ task, variables: loose })).toString('base64url')
   const ours = `--require=${JSON.stringify(script)} --conditions=local-aws-env-${copy}`
   const theirs = process.env['NODE_OPTIONS']?.replace(OUR_FLAGS, '') ?? ''
   // Ours come first, because some tools keep only the last of a repeated flag. But under Plug'n'Play, Node.js can read

@@ -62,7 +62,8 @@ it.each([true, false])('a strict task gets the variables of the kit (setEnv: %s)
   const root = await createMonorepo('2.0.2')
   const aws = await startKitIn(root, setEnv)
   const printed = await node([join(root, TURBO)], setEnv ? process.env : { ...process.env, ...aws.env })
-  expect(printed.split('\n')).toEqual(expect.arrayContaining(Object.entries(aws.env).map((pair) => pair.join('='))))
+  const { NODE_OPTIONS: _, ...variables } = aws.env
+  expect(printed.split('\n')).toEqual(expect.arrayContaining(Object.entries(variables).map((pair) => pair.join('='))))
 })
 
 it('a Turborepo that removes NODE_OPTIONS does not start, except in loose mode', async () => {
@@ -92,6 +93,37 @@ it.each([
 ])('the kit leaves %s alone', async (_, env, printed) => {
   await startKitIn(await createMonorepo('2.0.2'))
   expect(await node(['-p', 'process.env.AWS_REGION'], { ...process.env, ...env })).toBe(printed)
+})
+
+it('a test that itself runs in a task can remove a variable for its child, and can start a strict task', async () => {
+  process.env['TURBO_HASH'] = 'test'
+  const root = await createMonorepo('2.0.2')
+  const { address } = await startKitIn(root)
+
+  const env = { ...process.env, AWS_REGION: undefined }
+  expect(await node(['-p', '[process.env.AWS_REGION, process.env.LOCAL_AWS].join()'], env)).toBe(',\n')
+  expect(await node([join(root, TURBO)])).toContain(`SQS=${address.sqsEndpoint}\n`)
+})
+
+it("a strict task's script can remove a variable that was restored", async () => {
+  await startKitIn(await createMonorepo('2.0.2'))
+  const packageManager = `
+    console.log(process.env.AWS_ACCESS_KEY_ID)
+    delete process.env.AWS_ACCESS_KEY_ID
+    child_process.execFileSync(process.execPath, ['-p', 'process.env.AWS_ACCESS_KEY_ID'], { stdio: 'inherit' })`
+  const env = { NODE_OPTIONS: process.env['NODE_OPTIONS'], TURBO_HASH: '1f' }
+  expect(await node(['-e', packageManager], env)).toBe('local\nundefined\n')
+})
+
+it("Next.js gets the variables, and only the user's flags", async () => {
+  process.env['NODE_OPTIONS'] = '--require node:os'
+  const root = await createMonorepo('2.0.2')
+  await startKitIn(root)
+  const next = join(root, 'node_modules/.bin/next')
+  await writeFile(next, 'console.log(process.env.AWS_ACCESS_KEY_ID, process.env.NODE_OPTIONS)')
+
+  const env = { NODE_OPTIONS: process.env['NODE_OPTIONS'], TURBO_HASH: '1f' }
+  expect(await node([next], env)).toBe('local --require node:os\n')
 })
 
 it('the kit sets no NODE_OPTIONS outside a Turborepo', async () => {
