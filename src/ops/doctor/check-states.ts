@@ -7,21 +7,22 @@ import { listFunctions } from './functions.ts'
  *
  *   1. It is `Failed`, or `Inactive` for another reason than being idle.          error
  *   2. The KMS key of its environment variables is disabled or deleted.           error
- *   3. Its last update has failed, so the previous code still runs.               warning
- *   4. It is being created, restored or deleted, or was deactivated on purpose.   note
- *   5. Otherwise. An idle function wakes up when it is invoked, and on Managed    nothing
+ *   3. It was deactivated or is being deleted, and events may wait for it.        error
+ *   4. Its last update has failed, so the previous code still runs.               warning
+ *   5. It is being created or restored, or is stopped and no event waits.         note
+ *   6. Otherwise. An idle function wakes up when it is invoked, and on Managed    nothing
  *      Instances, the unpublished version is always `ActiveNonInvocable`.
  */
 
 type Verdict = Pick<Finding, 'severity' | 'advice' | 'note' | 'wrong' | 'effect' | 'command'>
 
-const PASSING_STATES: readonly string[] = ['Pending', 'Deactivating', 'Deactivated', 'Deleting']
+const STOPPED_STATES: readonly string[] = ['Deactivating', 'Deactivated', 'Deleting']
 const NO_TRACE = 'Lambda does not invoke it, writes no log, and counts no error.'
 
 /** Reports each function that Lambda cannot invoke or could not update, with Lambda's own reason. */
 export function checkStates(deployment: Deployment): readonly Finding[] {
-  return listFunctions(deployment).flatMap(({ title, name, facts, effect, ownFunction }) => {
-    const verdict = facts && judge(facts, `${NO_TRACE} ${effect}`)
+  return listFunctions(deployment).flatMap(({ title, name, facts, effect, ownFunction, isIdle = false }) => {
+    const verdict = facts && judge(facts, `${NO_TRACE} ${effect}`, isIdle)
     if (verdict === undefined) return []
 
     const property = 'settings of the function, such as its VPC, KMS key or role'
@@ -34,7 +35,7 @@ export function hasUnusableKey({ environmentError = '' }: FunctionFacts): boolea
   return /Disabled|InvalidState|NotFound/.test(environmentError)
 }
 
-function judge(facts: FunctionFacts, effect: string): Verdict | undefined {
+function judge(facts: FunctionFacts, effect: string, isIdle: boolean): Verdict | undefined {
   const { state, lastUpdate, environmentError } = facts
   if (state !== undefined && isBroken(state))
     return {
@@ -53,6 +54,15 @@ function judge(facts: FunctionFacts, effect: string): Verdict | undefined {
       command: 'enable the key. If it is pending deletion, cancel that first. If it is gone, deploy with another key',
     }
 
+  const isStopped = state !== undefined && STOPPED_STATES.includes(state.name)
+  if (isStopped && !isIdle)
+    return {
+      severity: 'error',
+      wrong: `is in the state ${state.name}${reasonText(state)}`,
+      effect,
+      command: 'unless it was stopped on purpose, activate it again, or deploy a new one',
+    }
+
   if (lastUpdate?.name === 'Failed')
     return {
       severity: 'warning',
@@ -61,7 +71,7 @@ function judge(facts: FunctionFacts, effect: string): Verdict | undefined {
       command: 'fix that cause, then deploy the change again',
     }
 
-  if (state !== undefined && PASSING_STATES.includes(state.name))
+  if (isStopped || state?.name === 'Pending')
     return {
       severity: 'warning',
       advice: true,

@@ -317,9 +317,9 @@ it.each([
     'could not be updated (InvalidSubnet: Gone.)',
   ],
   [
-    { State: 'Active', Environment: { Error: { ErrorCode: 'KMSDisabledException' } } },
+    { State: 'Active', Environment: { Error: { ErrorCode: 'DisabledException' } } },
     EXIT.incomplete,
-    'has environment variables whose KMS key is unusable (KMSDisabledException)',
+    'has environment variables whose KMS key is unusable (DisabledException)',
   ],
 ])('`doctor --strict` judges a function with %j', async (settings, exit, wrong) => {
   const { lambda } = await deploy(1)
@@ -328,6 +328,26 @@ it.each([
   const { code, out } = await doctor('--strict')
   const found = out.replaceAll(/\s+/g, ' ').match(/(?<=consumer c0 \(function-0\) ).*?(?= effect )/g) ?? []
   expect({ code, found }).toEqual({ code: exit, found: wrong === undefined ? [] : [wrong] })
+})
+
+it('`doctor` fails for a deactivated function that events wait for', async () => {
+  const lambda = await deployWithVerifier()
+  lambda.settings = { State: 'Deactivated' }
+  onTestFinished(async () => void (await world.system.sqs.send(new PurgeQueueCommand({ QueueUrl: world.queue.url }))))
+  await world.aws.sqs.send(
+    new SendMessageCommand({
+      QueueUrl: world.queue.url,
+      MessageBody: '{}',
+      MessageGroupId: 'g',
+      MessageDeduplicationId: 'd',
+    }),
+  )
+  expect(await findingsLike(/Deactivated/)).toMatchObject([
+    { resource: 'relay (r)', severity: 'error' },
+    { resource: 'sweeper (s)', severity: 'error' },
+    { resource: 'consumer c0 (function-0)', severity: 'error' },
+    { resource: 'verifier (OutboxVerifier)', note: true },
+  ])
 })
 
 it.each([[[]], [['--json']]])("`doctor` %j prints Lambda's reason as plain text, and no variable", async (flags) => {
