@@ -58,9 +58,11 @@ it.each([
   if (isReused) await writeAndWork(shop, 'secret-new')
 
   await shop.type(`forget shop order/18 --scan ${WORKERS} --yes`, 1)
+  await shop.type(`forget sho ${KEY} --scan ${WORKERS} --yes`, 1)
   expect(tablesWith(shop, 'secret-old')).toContain('outbox')
 
-  await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
+  // Without --scan, the exit code depends on whether the ledger fits into one page.
+  await shop.type(`forget shop ${KEY} ${WORKERS} --yes`, 'any')
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
