@@ -87,7 +87,7 @@ export function reservedConcurrency({ Resources }, total) {
     Object.assign(Resources[id].Properties, { BatchSize: 10, ScalingConfig: { MaximumConcurrency } })
 }
 
-/** Sets how long an event stays in the outbox table after it was relayed. */
+/** Sets how long an event stays in the outbox table after it was relayed. The ledgers keep their records at least as long. */
 export function keepRelayed({ Resources }, { days } = {}) {
   // The row of a lost event must not expire before the verifier has checked it.
   const least = VERIFIER in Resources ? 4 : 1
@@ -96,6 +96,13 @@ export function keepRelayed({ Resources }, { days } = {}) {
     throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365${cure}`)
   for (const id of [RELAY, SWEEPER])
     Resources[id].Properties.Environment.Variables.OUTBOX_KEEP_RELAYED_SECONDS = String(days * 86_400)
+  if (days <= 30) return
+  for (const { id, fn } of generatedFunctions({ Resources })) {
+    if (!CONSUMER_FUNCTION.test(id)) continue
+    const variables = fn.Properties.Environment?.Variables
+    if (variables && !isReference(variables)) variables.LEDGER_KEEP_DAYS ??= String(days)
+    else warn(`${id} has no plain list of variables, so set LEDGER_KEEP_DAYS yourself.`)
+  }
 }
 
 /**

@@ -79,6 +79,12 @@ describe.each<[string, PropsIn]>([
   })
 })
 
+it('keepRelayed above 30 days keeps the ledger as long, as the constructs do', async () => {
+  const { template } = await (await openProject()).generate('edits.keepRelayed(template, { days: 90 })')
+  expect(JSON.stringify(template)).toContain('"LEDGER_KEEP_DAYS":"90"')
+  expect(normalize(template)).toEqual(normalize(synthesize(() => ({ keepRelayed: Duration.days(90) }), true)))
+})
+
 it('the key and the VPC cover the function of each consumer', async () => {
   const { generate, consumers } = await openProject()
   const { Resources } = (await generate(`${WITH_KEY}; ${IN_VPC}`, await consumers(['mail', 'shipping']))).template
