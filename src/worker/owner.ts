@@ -55,7 +55,7 @@ export async function takeSourceAsClaimer(table: WorkerTable, name: string): Pro
   const names = `consumer: '${consumer}'${handler === undefined ? '' : ` and handler: '${handler}'`}`
   throw invalidSetting(
     'consumer',
-    `and handler are "${name}", but "${previous}" owns the source ${JSON.stringify(table.source)}, and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set ${names}`,
+    `and handler are "${name}", but "${previous}" owns the source ${JSON.stringify(table.source)}, and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set ${names}. To free the source instead, see "Write your own polling loop" in docs/guides/workers.md`,
   )
 }
 

@@ -152,7 +152,7 @@ describe('a claimer', () => {
     await tryToStart(kit, { name: 'mail' })
     await expect(claimOnce(kit, 'export', 'csv')).rejects.toMatchObject({
       code: 'INVALID_SETTING',
-      message: `consumer and handler are "export/csv", but "mail" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set consumer: 'mail'.`,
+      message: `consumer and handler are "export/csv", but "mail" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set consumer: 'mail'. To free the source instead, see "Write your own polling loop" in docs/guides/workers.md.`,
     })
     expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
   })
@@ -178,6 +178,18 @@ describe('a claimer', () => {
     for (const _ of upTo(2))
       await expect(kit.answered(claim())).rejects.toThrow("set consumer: 'export' and handler: 'csv'")
     expect(await claimOnce(kit, 'export', 'csv')).toHaveLength(1)
+  })
+
+  it("takes the source after an operator has deleted its owner's item", async () => {
+    const kit = openWiredWorkers()
+    await claimOnce(kit, 'trial', 'csv')
+    await kit.write({ key: 'k' })
+    const { claim } = createClaimer({ ...kit.shared, consumer: 'export', handler: 'csv' })
+    await expect(kit.answered(claim())).rejects.toThrow('To free the source')
+
+    const owner = kit.entries.items().find(({ worker }) => worker?.S === 'trial/csv')
+    kit.entries.delete('manifests', owner?.['sk']?.S)
+    expect(await kit.answered(claim())).toHaveLength(1)
   })
 
   it.each([
