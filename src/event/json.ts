@@ -165,6 +165,8 @@ function checkReadable(value: object, path: string): void {
 
 /** Matches source code that reads a private field: `this.#field`, or a WeakMap lookup. */
 const READS_PRIVATE = /\.#|\.get\(this\)/
+/** Like `READS_PRIVATE`, but without a private method or a static field, as in `this.#sum()` and `Line.#rate`. */
+const READS_OWN_FIELD = /this\.#[\w$]+(?![\w$(])|\.get\(this\)/
 /** Matches the helper call that a transpiler generates for a private field, but also `total(this, rate)`. */
 const MAY_READ_PRIVATE = /\(this, ?[\w$]+(, ?"f")?\)/
 /** Matches the declaration of a private field in the source code of a class. */
@@ -203,7 +205,7 @@ function suggestsHiddenContent(getter: unknown, value: unknown): boolean {
 
 function readsPrivateField(getter: () => unknown, instance: object): boolean {
   const source = String(getter)
-  if (READS_PRIVATE.test(source)) return true
+  if (READS_OWN_FIELD.test(source)) return true
   if (!MAY_READ_PRIVATE.test(source)) return false
 
   // A copy has no private fields, so a transpiler's helper throws.

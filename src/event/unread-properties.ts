@@ -91,7 +91,7 @@ function* unreadMembers(
  * The last name in the path is kept if it looks like a fixed field name. It must have only letters and underscores, and
  * the schema must have read other properties of the same object.
  */
-export function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
+function loggedPath(parent: string, name: string, hasDeclaredSiblings: boolean): string {
   const isField = hasDeclaredSiblings && /^[A-Za-z_]{1,40}$/.test(name)
   return `${hideNames(parent)}${isField ? `.${name}` : '[…]'}`
 }

@@ -112,7 +112,7 @@ it.each<[string, (shape: Shape) => unknown, number]>([
       results.push(Reflect.get(result, 'value'))
       return result
     }
-    const { create } = defineEvent({ type: 't', schema: { '~standard': { version: 1, vendor: 'test', validate } } })
+    const { create } = defineEvent({ type: 't', schema: { '~standard': { ...schema['~standard'], validate } } })
 
     let body = ''
     await outbox.transact({
