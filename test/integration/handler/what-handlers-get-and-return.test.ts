@@ -52,9 +52,14 @@ describe('a handler with a third parameter', () => {
   it.each([
     ['returns a promise', async (_event: unknown, _ctx: unknown, _more: unknown) => {}],
     ['gives it a default', (_event: unknown, _ctx: unknown, _more = 1) => {}],
-    ['has begun a commit', (_event: unknown, ctx: HandlerContext, _more: unknown) => void ctx.commit([])],
   ])('succeeds if it %s', async (_, handle) => {
     expect((await consume(withHandler(handle))).row(EVENT, 'h')?.status).toBe('done')
+  })
+
+  it('succeeds if it has begun a commit, and the log does not call that a thrown error', async () => {
+    const kit = await consume(withHandler((_: unknown, ctx: HandlerContext, _more: unknown) => void ctx.commit([])))
+    expect(kit.row(EVENT, 'h')?.status).toBe('done')
+    expect(kit.lines).toContainEqual(expect.objectContaining({ message: expect.stringContaining('returned') }))
   })
 })
 

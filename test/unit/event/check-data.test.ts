@@ -190,6 +190,12 @@ describe('a property that the schema strips', () => {
     }
   })
 
+  it('is not stored if a `preprocess` has copied it, and gives its name to another property', async () => {
+    const rename = ({ user_id, ...rest }: Record<string, unknown>) => ({ ...rest, id: user_id })
+    const schema = z.preprocess(rename, z.object({ id: z.string() }))
+    expect((await write([typed(schema, { user_id: 'u-1', id: 'SECRET' })])).stored).toEqual({ user_id: 'u-1' })
+  })
+
   it('is not stored if it is the only one, and a transform overwrites it', async () => {
     const mask = (all: { id: string }) => ({ ...all, pin: '****' })
     for (const schema of [
