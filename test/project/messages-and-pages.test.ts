@@ -24,6 +24,7 @@ const REFERENCED: readonly string[] = [
   'docs/guides/recipes.md#one-service-for-an-api-and-a-handler',
   'docs/guides/timers.md#timers-and-groups',
   'docs/guides/without-cdk.md#customize-the-template',
+  'docs/guides/workers.md#write-your-own-polling-loop',
   'docs/operate/bad-release.md#if-waiting-events-need-it-first',
   'docs/operate/lost-events.md#after-a-queue-was-purged',
   'docs/operate/lost-events.md#after-a-rename',
