@@ -95,7 +95,7 @@ async function invokeVerifier(name: string, folder: string, operator: NodeJS.Pro
   await eventually('a whole pass of the verifier', async () => {
     await type(`aws lambda invoke --function-name ${name} verified.json`, folder)
     const report = JSON.parse(await readFile(join(folder, 'verified.json'), 'utf8'))
-    assert.deepEqual(report, { unaccounted: 0, unchecked: [], isLate: false })
+    assert.deepEqual(report, { unaccounted: 0, unchecked: [], isLate: false, heldGroups: 0 })
   })
   const { verified } = (await outboxAs<OutboxStatus>(operator, 'status', '--system', 'GreenShop')).json
   assert.equal(typeof verified?.at, 'number')

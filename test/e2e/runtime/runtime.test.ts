@@ -132,7 +132,7 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
     await sweeper.invoke({})
     await aws.idle()
 
-    expect(await verifier.invoke({})).toEqual({ unaccounted: 0, unchecked: [], isLate: false })
+    expect(await verifier.invoke({})).toEqual({ unaccounted: 0, unchecked: [], isLate: false, heldGroups: 0 })
     for (const one of [producer, relay, sweeper, consumer, verifier]) {
       expect(one.outcomes.filter(({ status }) => status !== 'response')).toEqual([])
       expect(await leftoversOf(one)).toEqual(NOTHING)
