@@ -7,7 +7,7 @@ import { currentRegion } from './login.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
-import { eventually, untilQueueHasChanged } from './shell.ts'
+import { eventually, type, untilQueueHasChanged } from './shell.ts'
 import { table as tableNamed } from './things.ts'
 
 /** The id that the pages print. */
@@ -21,6 +21,9 @@ const FAN_OUT = { 'campaigns spring': 'shop order/20', 'mail/send': 'shop/send-c
 
 /** For the pages that print a redrive only as a dry run. */
 const CONFIRMED = { ' redrive ': ' redrive --yes ' }
+
+/** The page shows this dry run for a handler that is not `replayable`. */
+const REFUSED_REPLAY = 'npx dynamodb-outbox replay --source shop --handler shipping/prepare-parcel --scan'
 
 /** Follows the pages for operators, each section when something is wrong that it is about. */
 export async function followPagesForOperators(shop: string): Promise<void> {
@@ -43,7 +46,8 @@ export async function followPagesForOperators(shop: string): Promise<void> {
 
   await follow('docs/operate/status.md', shop)
   await follow('docs/operate/dead-letters.md', shop)
-  await follow('docs/operate/replay.md', shop)
+  await assert.rejects(type(`${REFUSED_REPLAY} --yes`, shop), /Nothing was sent.*`replayable: true`/s)
+  await follow('docs/operate/replay.md', shop, { [REFUSED_REPLAY]: `${REFUSED_REPLAY} --force` })
   const queues = [await output('OrdersQueue'), await output('OrdersDeadLetterQueue')]
   await follow('docs/reference/commands.md', shop, {
     'shop-ledger,shop.fifo,shop-dead.fifo': [ledger, ...queues.map((url) => url.split('/').at(-1))].join(),

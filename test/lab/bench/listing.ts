@@ -8,7 +8,8 @@ const LETTERS = 1000
 /** Counts the requests for a list of dead letters, each in a group of its own, while something hides a message. */
 export const measureListing: Part = async (say) => {
   say(`${LETTERS} events die`)
-  const shop = openWiredShop()
+  // A group must be able to get a second dead letter.
+  const shop = openWiredShop({ handler: { onDeadLetter: 'continue' } })
   for (let n = 1; n <= LETTERS; n++) await shop.write({ key: String(n), group: `g${n}` })
   await shop.run()
   /** `meanwhile` happens when the listing has received all messages that were there. */

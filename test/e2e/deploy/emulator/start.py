@@ -8,8 +8,8 @@
 - with TLS it would open port 443 too: only the port it was given.
 
 While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
-It writes each pair of principal and action to its log, once, and whether it was allowed. It leaves out the refused
-calls of a deleted function. It listens where BIND_HOST and GATEWAY_PORT say.
+It writes each pair of principal and action to its log, once, and whether it was allowed. A refusal also names its resource.
+It leaves out the refused calls of a deleted function. It listens where BIND_HOST and GATEWAY_PORT say.
 """
 
 import json
@@ -57,6 +57,8 @@ def enforce(access_key, action, *request, **more):
     if refusal and is_deleted_function(principal):
         return refusal
     line = f"IAM {'refused' if refusal else 'allowed'} {action} {principal}"
+    if refusal:
+        line += f" {more.get('resource_arn', '*')}"
     if line not in seen:
         seen.add(line)
         print(line, flush=True)
