@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
+import { discard } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { GRACE_MS } from '../../../src/table/row.ts'
 import { readDueTimes } from '../../../src/testing/kit/start-parts.ts'
@@ -37,7 +38,7 @@ async function lineWith({ logs }: RuntimeFunction, text: string): Promise<string
 
 describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $logFormat logs)', (variant) => {
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
-    'an event that hangs goes to the DLQ, and the rest of its batch is handled: %s',
+    'an event that hangs goes to the DLQ, and the rest of its group is handled after a discard: %s',
     async (name, test) => {
       const { aws, queue, names, deploy, consume, write, handled } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
@@ -48,9 +49,15 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
       consume(consumer)
       await aws.idle()
 
-      expect(await handled()).toEqual([1, 3, 4, 5, 6, 7, 8, 9, 10])
+      expect(await handled()).toEqual([1])
       const deadLetters = aws.queue(names.deadLetterQueueUrl).receive(10)
-      expect(deadLetters.map(({ body }) => JSON.parse(body).data)).toEqual([2])
+      const events = deadLetters.map(({ body }) => JSON.parse(body))
+      expect(events.map(({ data }) => data)).toEqual([2])
+
+      const system = { dynamo: aws.dynamo, sqs: aws.sqs, clock: aws.clock, consumers: [{ name: 'shipping', ...names }] }
+      await discard(system, { select: { ids: [events[0].id] }, by: 'test', reason: 'it hangs' })
+      await aws.idle()
+      expect(await handled()).toEqual([1, 3, 4, 5, 6, 7, 8, 9, 10])
       expect(new Set(consumer.outcomes.map(({ status }) => status))).toEqual(new Set(['timeout', 'response']))
       expect(await leftoversOf(consumer)).toEqual(NOTHING)
     },
