@@ -55,8 +55,10 @@ export async function openMove(shop: Shop, moves: (handler: Handler) => boolean,
       const ignore = typesOf(moved).filter((type) => !typesOf(left).includes(type))
       if (left.length > 0)
         return shop.deploy({ consumers: { [from]: { handlers: left, ignore }, Mail: { isEnabled: true } } }, BRIEFLY)
-      page.says('remove the old consumer, and then delete its queues')
-      await shop.deploy({ consumers: { [from]: undefined, Mail: { isEnabled: true } } }, BRIEFLY)
+      page.says('leave them in the old consumer, and disable its mapping instead')
+      await shop.deploy({ consumers: { [from]: { isEnabled: false }, Mail: { isEnabled: true } } }, BRIEFLY)
+      page.says('Remove that consumer only in the next deployment, and then delete its queues')
+      await shop.deploy({ consumers: { [from]: undefined } }, BRIEFLY)
       await shop.pass(MINUTE, 1)
       for (const queue of Object.values(shop.queuesOf(from))) queue.purge()
     },
