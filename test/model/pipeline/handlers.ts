@@ -159,7 +159,11 @@ function effect(call: Call): Promise<unknown> {
     UpdateExpression: 'ADD n :one',
     ExpressionAttributeValues: { ':one': { N: '1' } },
   }
-  return commit([{ Update }], follows ? { events: [followUp] } : {})
+  return commit([{ Update }], follows ? { events: [followUp] } : {}).catch((error) => {
+    // A denial uses up an attempt. Throttling and outages do not.
+    if (error?.cause?.name === 'AccessDeniedException') spend(call)
+    throw error
+  })
 }
 
 /** Returns the next act in the script for this event and handler. After faults have stopped, it is always `ok`. */
