@@ -3,7 +3,6 @@ import { Alarm, type CfnAlarm, ComparisonOperator, type IMetric, TreatMissingDat
 import { SnsAction } from 'aws-cdk-lib/aws-cloudwatch-actions'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
-import { LOGS_INSIGHTS } from '../../src/deployment/logs-advice.ts'
 import { systemName } from '../system-parameter.ts'
 import { allowAlarms, warnIfSilent } from './alarm-topic.ts'
 
@@ -84,7 +83,7 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
     datapointsToAlarm: datapoints[0],
     evaluationPeriods: datapoints[1],
     treatMissingData: missing,
-    alarmDescription: `${meaning}${next.includes('aws logs ') ? ` ${LOGS_INSIGHTS}` : ''} Next: ${next}`,
+    alarmDescription: `${meaning} Next: ${next}`,
   })
   if (missing === TreatMissingData.BREACHING) warmUp(alarm, datapoints[1])
 

@@ -1,5 +1,4 @@
 import { OWN_FUNCTION } from '../../deployment/deployed-names.ts'
-import { LOGS_INSIGHTS } from '../../deployment/logs-advice.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Resource, Template } from './cloudformation.ts'
 import { SAMPLE_CONSUMER_ID } from './consumer-part.ts'
@@ -89,7 +88,7 @@ function detach(id: string, { Type, Properties }: Resource): void {
       const text = join[1].map((part) => (typeof part === 'string' ? part : placeholder(part))).join('')
       const [systemFlags = ''] = / --system [^;]*/.exec(text) ?? []
       const parts = text.split('; ').map((part) => (isLeftOut(part) ? `dynamodb-outbox doctor${systemFlags}` : part))
-      Properties['AlarmDescription'] = joinText(parts.join('; ').replace(` ${LOGS_INSIGHTS}`, ''))
+      Properties['AlarmDescription'] = joinText(parts.join('; '))
       return
     }
     default:

@@ -93,18 +93,11 @@ describe('the CloudWatch alarms', () => {
     }
   })
 
-  it('name Logs Insights only if they have a command that reads a log', () => {
-    const texts = Object.values(alarms).map(({ Properties }) => textOf(Properties['AlarmDescription']))
-    const withLogs = texts.filter((text) => text.includes('aws logs tail'))
-    expect(withLogs).not.toEqual([])
-    expect(texts.filter((text) => text.includes('Infrequent Access, use Logs Insights. Next: '))).toEqual(withLogs)
-  })
-
   it.each([
     ['OutboxAlarmsOldestPending', /Next: dynamodb-outbox status /],
     ['OutboxAlarmsNewDeadRows', /Next: dynamodb-outbox dead-letters --handler relay --handler worker /],
     ['OutboxAlarmsDeadRows', /Next: dynamodb-outbox dead-letters --handler relay --handler worker /],
-    ['OutboxOrdersAlarmsOldestMessage', /; dynamodb-outbox doctor /],
+    ['OutboxOrdersAlarmsOldestMessage', /no message is in flight.*; dynamodb-outbox doctor /],
     ['OutboxOrdersAlarmsNewDeadLetters', /^(?!.*14 days).*two rare kinds/],
     ['OutboxOrdersAlarmsDeadLetters', /^(?!.*14 days).*two rare kinds/],
   ])('give the advice that fits: %s', (id, advice) => {

@@ -431,7 +431,6 @@ it('a consumer named "operator" gets its own IAM policy, not the built-in operat
   expect(new Set(exported).size).toBe(exported.length)
   const { AlarmDescription } = resourceNamed(resources, 'OutboxOperatorAlarmsOldestMessage').Properties
   expect(JSON.stringify(AlarmDescription)).toMatch(/dynamodb-outbox status.*; dynamodb-outbox doctor/)
-  expect(JSON.stringify(AlarmDescription)).not.toMatch(/aws logs|Logs Insights/)
 })
 
 it('`template --json` prints a deterministic hash of the generated template', async () => {
