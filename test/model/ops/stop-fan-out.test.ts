@@ -2,7 +2,14 @@ import { expect, it } from 'vitest'
 import { handlerNames } from '../../../src/deployment/declaration.ts'
 import { type Handler, on } from '../../../src/handler/define/handler.ts'
 import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
-import { discardRelated, type OutboxSystem, showEvent, verify } from '../../../src/ops/index.ts'
+import {
+  discard,
+  discardRelated,
+  listDeadLetters,
+  type OutboxSystem,
+  showEvent,
+  verify,
+} from '../../../src/ops/index.ts'
 import { DAY, HOUR } from '../../support/durations.ts'
 import { precededBy, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
 import { declared, openFanOut } from '../../support/setups/fan-out.ts'
@@ -111,6 +118,15 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     await steps
     isRough = false
     await shop.run(DAY)
+
+    // A handler that was removed with parked events holds their groups, until an operator discards them.
+    const { items } = await listDeadLetters(shop.direct)
+    expect(items.filter(({ key }) => !key?.startsWith('b'))).toEqual([])
+    for (const handler of new Set(items.filter(({ state }) => state === 'dead').map((one) => one.handler))) {
+      expect(removed).toContain(handler)
+      await discard(system, { ...WHY, select: { handler }, retrying: true, parked: true })
+      await shop.run(DAY)
+    }
 
     expect(world.started.slice(before).filter((key) => key.startsWith('a'))).toEqual([])
     expect(world.audited.filter((run) => known.some((name) => run.startsWith(`${name} a`)))).toEqual([])
