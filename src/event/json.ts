@@ -206,6 +206,8 @@ function suggestsHiddenContent(getter: unknown, value: unknown): boolean {
 function readsPrivateField(getter: () => unknown, instance: object): boolean {
   const source = String(getter)
   if (READS_OWN_FIELD.test(source)) return true
+  // A private method can read a private field.
+  if (source.includes('this.#') && DECLARES_PRIVATE.test(String(instance.constructor))) return true
   if (!MAY_READ_PRIVATE.test(source)) return false
 
   // A copy has no private fields, so a transpiler's helper throws.

@@ -91,8 +91,20 @@ describe('a class instance in the payload', () => {
     }
   })
 
+  class Invoice {
+    readonly id = 1
+    readonly #cents = 5
+    #sum(): number {
+      return this.#cents
+    }
+    get total(): number {
+      return this.#sum()
+    }
+  }
+
   it.each([
     ['an inherited private field', new Parcel()],
+    ['a private field behind a private method', new Invoice()],
     ['a private field that was compiled to a WeakMap', new Compiled()],
     ["a private field behind a transpiler's helper", new Transpiled()],
   ])('is rejected if it has public fields, and a getter for %s', async (_, value) => {
