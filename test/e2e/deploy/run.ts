@@ -159,9 +159,12 @@ async function checkAssumptions(): Promise<string> {
   return `${statements.length} shapes, each where its condition holds and where it fails`
 }
 
-/** A verifier that runs beside other stacks finds their consumers, and tries whether it may read their ledgers. */
+/**
+ * A verifier that runs beside other stacks finds their consumers, and tries whether it may read their ledgers. The stacks
+ * of one team begin with the same color.
+ */
 const PROBES_OTHER_LEDGER =
-  /dynamodb:(?:DescribeTable|Query) \S+assumed-role\/(\w+-)\S*Verifier\S* \S+:table\/(?!\1)\S*Ledger/
+  /dynamodb:(?:DescribeTable|Query) \S+assumed-role\/(Blue|Green|(?!Blue|Green)\w+-)\S*Verifier\S* \S+:table\/(?!\1)\S*Ledger/
 
 /** The emulator writes down which permissions the functions used, and which of them they lacked. */
 async function checkPermissions(log: string): Promise<string> {
