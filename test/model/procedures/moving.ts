@@ -50,12 +50,12 @@ export async function openMove(shop: Shop, moves: (handler: Handler) => boolean,
       return expect.unreachable('the old queue does not drain')
     },
     switchOver: async (): Promise<void> => {
-      page.says('Enable the mapping, remove these handlers from the old consumer, and deploy')
+      page.says('Enable the new mapping, change the old consumer as follows, and deploy')
       page.says('Add the types that it no longer handles to its `ignore`')
       const ignore = typesOf(moved).filter((type) => !typesOf(left).includes(type))
       if (left.length > 0)
         return shop.deploy({ consumers: { [from]: { handlers: left, ignore }, Mail: { isEnabled: true } } }, BRIEFLY)
-      page.says('leave them in the old consumer, and disable its mapping instead')
+      page.says('If all handlers move, keep them, and disable its mapping')
       await shop.deploy({ consumers: { [from]: { isEnabled: false }, Mail: { isEnabled: true } } }, BRIEFLY)
       page.says('Remove that consumer only in the next deployment, and then delete its queues')
       await shop.deploy({ consumers: { [from]: undefined } }, BRIEFLY)
