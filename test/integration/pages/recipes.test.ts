@@ -303,7 +303,8 @@ describe('the recipe that combines many events into one API call', () => {
     await redrive(shop.direct, { ...ANN, select: { handler: 'c/update-index' } })
     await change([11, 12])
     await shop.deliver()
-    expect(calls).toEqual([[3], [11, 12]])
+    // The events have no group, so the calls can come in any order.
+    expect(calls.toSorted((a, b) => a.length - b.length)).toEqual([[3], [11, 12]])
   })
 
   it('counts a failed combined call as one attempt for each event', async () => {
