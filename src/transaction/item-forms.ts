@@ -76,9 +76,9 @@ export type TransactionInput = Omit<TransactWriteItemsInput, 'TransactItems'> & 
 }
 
 /**
- * Sends one `TransactWriteItems` request. Do not modify the request, or any error that the AWS SDK throws. Throw that
- * error, because any return value counts as a commit. After a conflict, throttling or a lost response, the function is
- * called again with the same `ClientRequestToken`.
+ * Sends one `TransactWriteItems` request. Do not modify the request, or any error that the AWS SDK throws. Throw or
+ * return that error, because it says why the transaction has failed. After a conflict, throttling or a lost response,
+ * the function is called again with the same `ClientRequestToken`.
  */
 export type SendTransaction = (input: TransactionInput) => Promise<unknown>
 

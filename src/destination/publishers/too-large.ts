@@ -1,4 +1,4 @@
-import { propertyOf } from '../../base/errors.ts'
+import { httpStatusOf } from '../../aws/http-status.ts'
 import type { PublishOutcome } from '../destinations.ts'
 
 /**
@@ -6,7 +6,7 @@ import type { PublishOutcome } from '../destinations.ts'
  * also for entries that are within their limit until the request escapes them.
  */
 export function isRequestTooLarge(error: unknown): boolean {
-  return propertyOf(propertyOf(error, '$metadata'), 'httpStatusCode') === 413
+  return httpStatusOf(error) === 413
 }
 
 /** The outcome of an event that gets HTTP 413 even when it is sent alone. */

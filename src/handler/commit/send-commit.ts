@@ -1,4 +1,4 @@
-import { type CommitOutcome, type CommitRequest, RESEND_UNTIL, type TimedRequest } from '../../transaction/commit.ts'
+import { type CommitOutcome, type CommitRequest, type HandlerRequest, RESEND_UNTIL } from '../../transaction/commit.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import { limitAfterStart, waitUntil } from '../timeout/request-limit.ts'
 import type { TimeLimit } from '../timeout/time-limit.ts'
@@ -37,7 +37,7 @@ export function createCommitSender(
     }
 
     const limit = earlier?.limit ?? limitAfterStart(clock, attempt)
-    const timed: TimedRequest = {
+    const timed: HandlerRequest = {
       ...request,
       deadline,
       ...(claim.status === 'alone' && { [RESEND_UNTIL]: resendUntil }),
