@@ -138,13 +138,37 @@ it('a worker whose role may not store its name says so, and handles events', asy
 })
 
 describe('a claimer', () => {
-  it('does not lock out its own worker, whichever starts first', async () => {
+  it('is refused beside the worker whose name is its consumer, so that worker gets all events', async () => {
     const kit = openWiredWorkers()
-    for (const _ of upTo(2)) {
-      await claimOnce(kit, 'mail', 'send')
-      expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
-    }
-    expect(await claimOnce(kit, 'mail', 'send')).toEqual([])
+    await tryToStart(kit, { name: 'mail' })
+    await kit.write({ data: 1 })
+
+    await expect(claimOnce(kit, 'mail', 'send')).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
+    expect(kit.runs).toEqual(['send 1'])
+  })
+
+  it('keeps out the worker whose name is its consumer, and gets all events', async () => {
+    const kit = openWiredWorkers()
+    await claimOnce(kit, 'mail', 'send')
+    await kit.write({ data: 1 })
+
+    expect(await tryToStart(kit, { name: 'mail' })).toMatchObject({
+      code: 'INVALID_SETTING',
+      message: `name is "mail", but the claimer "mail/send" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. If this worker replaces the claimer, set formerName: 'mail'.`,
+    })
+    expect(await claimOnce(kit, 'mail', 'send')).toHaveLength(1)
+  })
+
+  it('is replaced by a worker that keeps its name and sets `formerName`, and is refused from then on', async () => {
+    const kit = openWiredWorkers()
+    await claimOnce(kit, 'mail', 'send')
+    await kit.write({ data: 1 })
+
+    expect(await tryToStart(kit, { name: 'mail', formerName: 'mail' })).toBeUndefined()
+    expect(kit.runs).toEqual(['send 1'])
+    await expect(claimOnce(kit, 'mail', 'send')).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
   })
 
   it('of another consumer is refused, and does not take the source from a worker', async () => {
@@ -152,7 +176,7 @@ describe('a claimer', () => {
     await tryToStart(kit, { name: 'mail' })
     await expect(claimOnce(kit, 'export', 'csv')).rejects.toMatchObject({
       code: 'INVALID_SETTING',
-      message: `consumer and handler are "export/csv", but "mail" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. If this claimer replaces the other, set consumer: 'mail'. To free the source instead, see "Write your own polling loop" in docs/guides/workers.md.`,
+      message: `consumer and handler are "export/csv", but "mail" owns the source "shop", and each event reaches only one of them. Do the work of both in one place. To free the source for a claimer that replaces this worker, see "Write your own polling loop" in docs/guides/workers.md.`,
     })
     expect(await tryToStart(kit, { name: 'mail' })).toBeUndefined()
   })
