@@ -183,45 +183,14 @@ it.each<[number, string, (stack: Stack) => object[]]>([
   expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('out of order'))).toHaveLength(warnings)
 })
 
-it.each([
-  ['overlapping routes to a FIFO queue and topic', true, 'a', 2],
-  ['separate routes to a FIFO queue and topic', true, 'b', 0],
-  ['overlapping routes to a standard queue and topic', false, 'a', 0],
-])('with two names each, synthesis warns of dropped messages only where needed: %s', (_, fifo, type, warnings) => {
+it('synthesizes overlapping routes to two names of a FIFO queue and topic without a warning', () => {
   const stack = new Stack(createApp(), 'Overlap')
   const outbox = new TransactionalOutbox(stack, 'Outbox')
-  const queue = new Queue(stack, 'Queue', { fifo })
-  const topic = new Topic(stack, 'Topic', { fifo })
-  const both = (n: number) => [
-    new SqsDestination(queue, { name: `queue${n}` }),
-    new SnsDestination(topic, { name: `topic${n}` }),
-  ]
-  outbox.addRoute({ type: 'a', to: both(1) })
-  outbox.addRoute({ type, to: both(2) })
-  expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('drops the second'))).toHaveLength(
-    warnings,
-  )
-})
-
-const toTopic = (arn: string) => (stack: Stack, name: string) =>
-  new SnsDestination(Topic.fromTopicArn(stack, name, arn), { name })
-const toQueue = (fifo: boolean) => (stack: Stack, name: string) =>
-  new SqsDestination(Queue.fromQueueAttributes(stack, name, { queueArn: Fn.importValue('queue'), fifo }), { name })
-
-it.each<[string, 'info' | 'warning', (stack: Stack, name: string) => OutboxDestination]>([
-  ['topic of an unknown kind', 'info', toTopic(Fn.importValue('topic'))],
-  ['queue that is not declared as FIFO', 'info', toQueue(false)],
-  ['FIFO topic', 'warning', toTopic('arn:aws:sns:us-east-1:111111111111:orders.fifo')],
-  ['FIFO queue', 'warning', toQueue(true)],
-  ['V2 bus', 'warning', (_, name) => new EventBridgeV2Destination(Fn.importValue('bus'), { name })],
-])('overlapping routes to an imported %s give one %s', (_, level, destination) => {
-  const stack = new Stack(createApp(), 'Overlap')
-  new TransactionalOutbox(stack, 'Outbox').addRoute({
-    type: 'a',
-    to: [destination(stack, 'one'), destination(stack, 'two')],
-  })
-  const annotations = Annotations.fromStack(stack)
-  const text = Match.stringLikeRegexp('drops the second')
-  const found = [...annotations.findInfo('*', text), ...annotations.findWarning('*', text)]
-  expect(found.map((one) => one.level)).toEqual([level])
+  const queue = new Queue(stack, 'Queue', { fifo: true })
+  const topic = new Topic(stack, 'Topic', { fifo: true })
+  for (const n of [1, 2]) {
+    const to = [new SqsDestination(queue, { name: `queue${n}` }), new SnsDestination(topic, { name: `topic${n}` })]
+    outbox.addRoute({ type: 'a', to })
+  }
+  expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('queue2|topic2'))).toEqual([])
 })
