@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 901_278,
-  sweeper: 896_002,
-  'all-destinations': 1_012_802,
-  verifier: 1_001_623,
-  relayAboveClients: 64_452,
-  consumerAboveClients: 223_182,
+  relay: 903_216,
+  sweeper: 897_935,
+  'all-destinations': 1_014_830,
+  verifier: 998_315,
+  relayAboveClients: 65_600,
+  consumerAboveClients: 227_100,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

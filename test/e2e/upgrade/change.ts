@@ -9,7 +9,7 @@ import {
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { HOUR } from '../../support/durations.ts'
-import { LAST_RELEASE, type Release } from '../../support/project/released.ts'
+import { isSince, LAST_RELEASE, type Release } from '../../support/project/released.ts'
 import { dumped, dumpsSince, IS_DUMPING } from './dump.ts'
 import { CONTINUE, createWorld, type Database, type Deployment, type World } from './world.ts'
 
@@ -57,8 +57,8 @@ export async function takeOver<Left>({ from, to, database, isRolling }: Change, 
   const options = { ...CONTINUE, ...mail }
   const perform = async () => {
     const world = await createWorld(from)
-    // The first two builds always continue, and have no such option.
-    const old = await world.deploy(from, from === 'main' ? options : mail)
+    // Older releases continue by default, and the first two builds have no such option.
+    const old = await world.deploy(from, isSince('0.17.0', from) ? options : mail)
     const left = await play({ ...world, old })
     world.troubles.clear()
     world.consumed.length = 0

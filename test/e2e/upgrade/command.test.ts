@@ -12,15 +12,15 @@ const LINES = [
   'show shop a --data',
   'redrive --all',
   'discard --all --reason test',
-  'replay --source shop --handler shop/ship',
-  'replay --source shop --type other --handler shop/ship --yes',
+  'replay --source shop --handler shop/ship --force',
+  'replay --source shop --type other --handler shop/ship --force --yes',
   'list --state retrying',
   'forget shop a',
   'pause shop/ship',
   'pause shop/ship --yes',
   'status',
   'resume shop/ship',
-  'show shop --group ann',
+  'show held --group ann',
   'list --state scheduled',
   'verify',
   'verify --repair',
@@ -49,7 +49,7 @@ it("the CLI's --json output has every field that the last release printed, but f
   })
   await aws.startRelay({ queue, logger })
   aws.startConsumer({ queue, consumer })
-  const events = [order('a'), order('g1', { group: 'ann' })]
+  const events = [order('a'), ...['g1', 'g2'].map((name) => order(name, { source: 'held', group: 'ann' }))]
   await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events })
   await aws.idle({ timeoutMs: 60_000 })
 
@@ -66,9 +66,7 @@ it("the CLI's --json output has every field that the last release printed, but f
     const { runCli } = await load(version, 'src/cli/run-cli.ts')
     const [out, err] = [vi.fn(), vi.fn()]
     const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
-    // The last release's consumer declares no handler `replayable`.
-    const force = version === 'main' && line.startsWith('replay') ? ['--force'] : []
-    const code = await runCli([...line.split(' '), ...force, '--json', ...flags], io, '0')
+    const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
     if (code > 1) {
       expect(version, err.mock.calls.join('')).toBe('main')
       return [`exit code ${code}`]

@@ -10,13 +10,10 @@ import { LAST_RELEASE, load, type Untyped } from '../../support/project/released
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
-/* Release 0.16.6 holds a group only with `'hold'`, and then for each handler on its own. */
-
 const api: Untyped = await load(LAST_RELEASE, 'src/index.ts', 'src/consumer/index.ts')
 const oldOps: typeof ops = await load(LAST_RELEASE, 'src/ops/index.ts')
 
 const ALL = { ...ANN, select: { all: true } } as const
-const HOLD = { onDeadLetter: 'hold' } as const
 const names = ['mail', 'ship']
 
 const doneBy = ({ done }: WiredShop, name: string): number[] =>
@@ -37,11 +34,11 @@ async function openHeld(deployment: Parameters<WiredShop['deploy']>[0] = {}) {
 }
 
 describe('a hold of the last release', () => {
-  it.each([{}, HOLD])('keeps its one handler, and is released whole and in order with %o', async (handler) => {
-    const { shop, head } = await openHeld({ api, handler: HOLD })
-    shop.deploy({ handler })
+  it('is released whole and in order', async () => {
+    const { shop, head } = await openHeld({ api })
+    shop.deploy()
     await shop.order([6], 'g')
-    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([[], upTo(6)])
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([[], [1]])
     expect(await heldGroups(shop)).toBe(1)
 
     await ops.redrive(shop.system, head)
@@ -55,7 +52,7 @@ describe('a hold of the last release', () => {
   })
 
   it('is released by a discard', async () => {
-    const { shop, head } = await openHeld({ api, handler: HOLD })
+    const { shop, head } = await openHeld({ api })
     shop.deploy()
     await ops.discard(shop.system, head)
     await shop.run()
@@ -63,7 +60,7 @@ describe('a hold of the last release', () => {
   })
 
   it('moves to a new name with `redrive --as`, and leaves nothing', async () => {
-    const { shop } = await openHeld({ api, handler: HOLD })
+    const { shop } = await openHeld({ api })
     shop.deploy({ names: ['post', 'ship'] })
     await ops.redrive(shop.system, { ...ANN, as: 'c/post', select: { handler: 'c/mail' } })
     await shop.order([6], 'g')
@@ -72,22 +69,9 @@ describe('a hold of the last release', () => {
   })
 })
 
-it('dead letters of the last release hold nothing, and are redriven in order', async () => {
-  const shop = openWiredShop()
-  shop.deploy({ api })
-  await shop.order([1, 2], 'g')
-  shop.deploy()
-  expect(await heldGroups(shop)).toBe(0)
-  await shop.order([3, 4], 'g')
-  shop.fix()
-  await ops.redrive(shop.system, ALL)
-  await shop.run()
-  expect(doneBy(shop, 'pay')).toEqual(upTo(4))
-})
-
 describe('a command of the last release does not damage a new hold:', () => {
   type Held = Awaited<ReturnType<typeof openHeld>>
-  const replay = { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], onEstimate: () => true }
+  const replay = { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], force: true, onEstimate: () => true }
   const erase = { ...ANN, undelivered: true, onEstimate: () => true }
   const withoutFirst = [2, 3, 4, 5]
 
@@ -129,14 +113,14 @@ describe('a command of the last release does not damage a new hold:', () => {
     expect(await shop.listed()).toEqual([])
   })
 
-  it('replay, after which the newest event still runs last', async () => {
+  it('replay, which it refuses', async () => {
     const { shop } = await openHeld()
     shop.skip(MINUTE)
-    await oldOps.replay(shop.system, replay)
+    await expect(oldOps.replay(shop.system, replay)).rejects.toThrow('1 group is held')
     await shop.run(HOUR)
     await ops.redrive(shop.system, ALL)
     await shop.run(HOUR)
-    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship').slice(-5)]).toEqual([upTo(5), upTo(5)])
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
   })
 
   it.each(['all events', 'one id'])('redrive --as for %s', async (how) => {
@@ -156,23 +140,19 @@ describe('a command of the last release does not damage a new hold:', () => {
   })
 })
 
-describe.each([{}, HOLD])('a consumer of the last release with %o', (handler) => {
-  it('leaves the alarm on if a redrive by id reaches it', async () => {
+describe('a consumer of the last release', () => {
+  it('releases a hold of this version after a redrive by id', async () => {
     const { shop, head } = await openHeld()
-    shop.deploy({ api, handler })
+    shop.deploy({ api })
     await ops.redrive(shop.system, head)
     await shop.run(HOUR)
-    expect(doneBy(shop, 'mail')).toEqual([1])
-    expect(await heldGroups(shop)).toBe(1)
-
-    shop.deploy()
-    await shop.order([6], 'g')
-    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(6), upTo(6)])
+    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
+    expect(await heldGroups(shop)).toBe(0)
   })
 
   it('runs all parked events after a rollback and `redrive --all`', async () => {
     const { shop } = await openHeld()
-    shop.deploy({ api, handler })
+    shop.deploy({ api })
     await oldOps.redrive(shop.system, ALL)
     await shop.run(HOUR)
     expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
@@ -183,7 +163,7 @@ describe.each([{}, HOLD])('a consumer of the last release with %o', (handler) =>
     'loses and doubles nothing beside a current one, with commands of both (seed %i)',
     async (seed) => {
       const random = seededRandom(seed)
-      const shop = openWiredShop({ names, handler })
+      const shop = openWiredShop({ names })
       shop.handle = (run) => random() < 0.25 && fail(run)
       for (const key of upTo(30)) {
         await shop.write({ key: String(key), group: random() < 0.7 ? 'g' : 'h' })
@@ -245,14 +225,13 @@ describe('beside the last release', () => {
     [1, 3],
     [10, 1],
     [10, 3],
-  ])('a healthy batch of %i groups and %i handlers takes one more read, and no more time', async (groups, handlers) => {
-    const deployment = { names: upTo(handlers).map((n) => `h${n}`) }
-    const before = await measure({ ...deployment, api }, groups)
-    const now = await measure(deployment, groups)
-    expect(now).toEqual({
-      ...before,
-      requests: before.requests + 1,
-      readUnits: before.readUnits + groups * (1 + handlers),
-    })
-  })
+  ])(
+    'a healthy batch of %i groups and %i handlers takes the same requests, units and time',
+    async (groups, handlers) => {
+      const deployment = { names: upTo(handlers).map((n) => `h${n}`) }
+      const before = await measure({ ...deployment, api }, groups)
+      const now = await measure(deployment, groups)
+      expect(now).toEqual(before)
+    },
+  )
 })

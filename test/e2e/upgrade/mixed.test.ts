@@ -25,13 +25,10 @@ it('delivery and redrive work with any mix of versions', async () => {
     await part(1).sweep()
     await part(2).consume()
     troubles.clear()
-    // The event that retries runs first. The last release sends the dead letter anyway, and has no `outOfOrder`.
-    const redriven = await part(3).redrive()
-    expect(redriven, dead).toMatchObject(part(3) === now ? { done: 0, kept: 1 } : { done: 1 })
-    if (part(3) === now) {
-      const anyway = { select: { all: true }, by: 'bob', outOfOrder: true }
-      expect(await now.api.redrive(system, anyway), dead).toMatchObject({ done: 1 })
-    }
+    // The event that retries runs first.
+    expect(await part(3).redrive(), dead).toMatchObject({ done: 0, kept: 1 })
+    const anyway = { select: { all: true }, by: 'bob', outOfOrder: true }
+    expect(await part(3).api.redrive(system, anyway), dead).toMatchObject({ done: 1 })
     system.clock.skip(6 * MINUTE)
     await part(4).consume()
     expect(finished('mail')).toEqual(names)
@@ -60,12 +57,12 @@ it.each([LAST_RELEASE, 'main'] as const)(
     const rename = { select: { ids: [id], handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
     expect(await now.api.redrive(system, rename)).toMatchObject({ done: 3 })
     sqs.queue.purge()
-    expect(await old.deadLetters()).toEqual(Array(3).fill(expect.stringMatching(/^shop\/post: /)))
+    expect((await old.deadLetters()).filter((line) => line.startsWith('shop/post: '))).toHaveLength(3)
     clock.skip(6 * MINUTE)
     await last.redrive()
     const { api, app, queue, consume } = last
     const got: string[] = []
-    const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
+    const handlers = [app.handlers[0], api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
     await consume(api.createConsumer({ ...app, queue, handlers }))
     expect(got).toEqual(['g1', 'g2', 'g3'])
     expect(await old.deadLetters()).toEqual([])
@@ -135,9 +132,4 @@ it("the current consumer accepts the last release's handlers and queue, as from 
   await now.consume(consumer)
   expect([finished('ship'), finished('mail')]).toEqual([['a'], ['a']])
   expect(await now.deadLetters()).toEqual([])
-})
-
-it("the current consumer refuses the last release's ledger at startup, because it cannot hold a whole group", async () => {
-  const { old, now } = await start()
-  expect(() => now.api.createConsumer({ ...old.app, queue: now.queue })).toThrow('from the same version')
 })

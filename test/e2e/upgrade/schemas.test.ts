@@ -1,16 +1,15 @@
 import { randomUUID } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { LAST_RELEASE } from '../../support/project/released.ts'
 import { createWorld } from './world.ts'
-
-/* Releases up to 0.16.6 stored an event's data as it was given. A key must recognize a retry in both forms. */
 
 const schema = z.object({ name: z.string(), trace: z.string().default(() => randomUUID()) })
 
 describe.each([
-  ['0.16.6', 'main', 'the fake DynamoDB'],
-  ['main', '0.16.6', 'the fake DynamoDB'],
-  ['0.16.6', 'main', 'a DynamoDB emulator'],
+  [LAST_RELEASE, 'main', 'the fake DynamoDB'],
+  ['main', LAST_RELEASE, 'the fake DynamoDB'],
+  [LAST_RELEASE, 'main', 'a DynamoDB emulator'],
 ] as const)('after a change from version %s to %s, on %s', (from, to, database) => {
   it.each([
     ['a stripped property', { name: 'a', trace: 't', passwordHash: 'SECRET' }],

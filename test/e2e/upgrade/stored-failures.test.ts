@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
 import type { Untyped } from '../../support/project/released.ts'
 import { changesSince, type Scene, takeOver } from './change.ts'
-import { type Deployment, HOLD, order, type World } from './world.ts'
+import { heldGroup, inGroup } from './held-group.ts'
+import { type Deployment, order, type World } from './world.ts'
 
 /** Dead letters, held groups, pauses and cursors in the ledger. */
 
-const inGroup = (name: string) => order(name, { group: 'ann' })
 const BY = { by: 'bob', reason: 'a test order' }
 
 const deadLetter: Scene<void> = {
@@ -18,22 +18,8 @@ const deadLetter: Scene<void> = {
   },
 }
 
-/** Event `g1` is a dead letter, and `g2` and `g3` are parked behind it. Returns their ids. */
-const heldGroup: Scene<string[]> = {
-  name: 'a held group',
-  mail: HOLD,
-  play: async ({ old, troubles }) => {
-    troubles.set('g1', 'dead')
-    const { events } = await old.write(...['g1', 'g2', 'g3'].map(inGroup))
-    await old.deliver()
-    return events.map(({ id }: Untyped) => id)
-  },
-}
-
 describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
   const CONSUMERS = change.isRolling ? (['peer', 'now'] as const) : (['now'] as const)
-  // The last release neither keeps nor releases a hold of this version. mixed.test.ts shows that nothing is lost then.
-  const withHolds = it.skipIf(change.from === 'main')
   const TIMES = ['before', 'after'] as const
 
   /** Plays a scene, and lets an operator act before or after the change. */
@@ -118,7 +104,7 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
     },
   )
 
-  withHolds('a group blocked by a dead letter resumes in order after a redrive', async () => {
+  it('a group blocked by a dead letter resumes in order after a redrive', async () => {
     const { now, system, left, finished } = await takeOver(change, heldGroup)
     await now.write(inGroup('g4'))
     await now.deliver()
@@ -131,7 +117,7 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
     expect(await now.deadLetters()).toEqual([])
   })
 
-  withHolds.each(CONSUMERS)('a discard unblocks the rest of its group (consumer: %s)', async (which) => {
+  it.each(CONSUMERS)('a discard unblocks the rest of its group (consumer: %s)', async (which) => {
     const world = await takeOver(change, heldGroup)
     const { now, system, left, finished } = world
     expect(await now.api.discard(system, { select: { ids: [left[0]] }, ...BY })).toMatchObject({ done: 1 })

@@ -55,35 +55,23 @@ function openShop(fails: (name: string) => boolean, random = seededRandom(1)) {
   }
 }
 
-it('a dead row of the last release holds nothing, and its redrive needs `outOfOrder` once the group has gone on', async () => {
-  const shop = openShop((name) => name === 'a2' || name === 'b1')
-  await shop.add('a1', 'a2', 'a3', 'b1')
-  await shop.work(LAST_RELEASE)
-  await shop.add('a4', 'b2')
-  expect((await shop.command('main', 'readStatus')).holds).toEqual([])
-  await shop.work('main')
-  expect(shop.effects.toSorted()).toEqual(['a1', 'a3', 'a4', 'b2'])
-  expect(await shop.command('main', 'redrive', ALL)).toMatchObject({ done: 0, kept: 2 })
-
-  await shop.command('main', 'redrive', { ...ALL, outOfOrder: true })
-  await shop.add('a5')
-  await shop.work('main')
-  expect([shop.isDead('a2'), shop.effects.at(-1)]).toEqual([true, 'a5'])
-})
-
-it('a group that a worker of the last release has taken past a hold is no longer held', async () => {
-  const shop = openShop((name) => name === 'a1')
+it.each([
+  [LAST_RELEASE, 'main'],
+  ['main', LAST_RELEASE],
+] as const)('a group that a worker of %s holds is kept and released by one of %s', async (first, next) => {
+  let isFixed = false
+  const shop = openShop((name) => name === 'a1' && !isFixed)
   await shop.add('a1', 'a2')
-  await shop.work('main')
+  await shop.work(first)
+  isFixed = true
+  await shop.pass(5 * MINUTE)
+  await shop.add('a3')
+  await shop.work(next)
   expect(shop.effects).toEqual([])
 
-  await shop.pass(5 * MINUTE)
-  await shop.work(LAST_RELEASE)
-  await shop.add('a3')
-  await shop.work('main')
-  expect(shop.effects).toEqual(['a2', 'a3'])
-  expect((await shop.command('main', 'readStatus')).holds).toEqual([])
-  expect(await shop.command('main', 'redrive', ALL)).toMatchObject({ done: 0, kept: 1 })
+  expect(await shop.command(next, 'redrive', ALL)).toMatchObject({ done: 1 })
+  await shop.work(next)
+  expect(shop.effects).toEqual(['a1', 'a2', 'a3'])
 })
 
 it.each([
@@ -102,9 +90,9 @@ it.each([
   expect(shop.effects).toEqual(effects)
 })
 
-it('the name that started last under the last release owns the source', async () => {
+it('the name that owns a source under the last release goes on owning it', async () => {
   const shop = openShop(() => false)
-  for (const name of ['mail', 'billing']) await shop.work(LAST_RELEASE, { name })
+  await shop.work(LAST_RELEASE, { name: 'billing' })
   await expect(shop.work('main', { name: 'mail' })).rejects.toThrow('the worker "billing" owns the source')
   await shop.add('a1')
   await shop.work('main', { name: 'billing' })
@@ -112,25 +100,22 @@ it('the name that started last under the last release owns the source', async ()
 })
 
 it.each([1, 2, 3, 4, 5])(
-  'workers of both versions lose and double nothing, despite dead letters and crashes (seed %i)',
+  'workers of both versions handle each event once and in order, despite dead letters and crashes (seed %i)',
   async (seed) => {
     const random = seededRandom(seed)
     let isFixed = false
     const shop = openShop(() => !isFixed && random() < 0.25, random)
     const fleet = [await shop.start(LAST_RELEASE), await shop.start('main')]
-    const redriveWith = (version?: Version) =>
-      version === 'main'
-        ? shop.command(version, 'redrive', { ...ALL, outOfOrder: true })
-        : shop.command(LAST_RELEASE, 'redrive', ALL)
+    const redriveWith = (version: Version = 'main') => shop.command(version, 'redrive', ALL)
 
     const written: string[] = []
-    const deadRows = new Set<boolean | undefined>()
+    let deadRows = 0
     for (const round of upTo(15)) {
       const names = ['a', 'b', 'c', 'd'].map((group) => group + round)
       await shop.add(...names)
       written.push(...names)
       await shop.pass(4000)
-      for (const name of written.filter(shop.isDead)) deadRows.add(shop.row(name)?.['holds']?.BOOL)
+      deadRows += written.filter(shop.isDead).length
       if (round % 3 > 0) continue
 
       await redriveWith(VERSIONS[round % 2])
@@ -144,6 +129,8 @@ it.each([1, 2, 3, 4, 5])(
     await shop.drain()
     for (const worker of fleet) await worker.stop()
     expect(shop.effects.toSorted()).toEqual(written.toSorted())
-    expect(deadRows, 'both versions have stored dead rows').toEqual(new Set([true, undefined]))
+    expect(deadRows).toBeGreaterThan(0)
+    const inGroups = (names: readonly string[]) => Map.groupBy(names, (name) => name[0])
+    expect(inGroups(shop.effects)).toEqual(inGroups(written))
   },
 )

@@ -9,7 +9,7 @@ import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { sqsRecord } from '../../model/simulator/sqs-record.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { load, type Release, type Untyped } from '../../support/project/released.ts'
+import { isSince, load, type Release, type Untyped } from '../../support/project/released.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { fastClient } from '../../support/services/fast-client.ts'
 
@@ -183,12 +183,12 @@ export async function createWorld(
       write: (...events: object[]) => outbox.transact({ events }),
       deliver: () => sweep().then(() => consume()),
       redrive: (select: object = { all: true }) => api.redrive(system, { select, by: 'test' }),
-      /** No handler here is `replayable`, and the releases have no `force`. */
+      /** No handler here is `replayable`, and older releases have no `force`. */
       replay: (options: object) =>
         api.replay(system, {
           by: 'test',
           onEstimate: () => true,
-          ...(version === 'main' && { force: true }),
+          ...(isSince('0.17.0', version) && { force: true }),
           ...options,
         }),
       /** As `handler: reason`. */

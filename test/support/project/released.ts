@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 export const ROOT = join(import.meta.dirname, '../../..')
 
 /** The release whose programs, stacks and manual must work with this checkout, and that can run beside it. */
-export const LAST_RELEASE = '0.16.6'
+export const LAST_RELEASE = '0.17.0'
 
 /**
  * The commit of one release for each form of stored data, oldest first, with what sets it apart. Only the last one
@@ -33,14 +33,19 @@ const COMMITS = new Map([
   ['0.8.0', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
   // Other stack frames in stored errors. The verifier's checkpoint has no `searches`.
   ['0.15.0', 'e3b06db5dd5a370e3d1fa482be52abdb4f3186df'],
-  // All later attributes.
+  // A hold for each handler. Dead letters without `'hold'`, and those of workers, hold nothing.
   ['0.16.6', '63e66766a5e53a04d792d5e6c77007f17b93c4fd'],
+  // One hold for all handlers of a consumer, the holds of workers, and all later attributes.
+  ['0.17.0', '118b278d603a27a213ab9102ea404d286cdf3074'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
 
 /** This release and all later ones. */
 export const since = (first: Release): Release[] => RELEASES.slice(RELEASES.indexOf(first))
+
+export const isSince = (first: Release, version: Release | 'main'): boolean =>
+  version === 'main' || since(first).includes(version)
 
 /** Inside the repository, so that released code finds the installed packages. Git ignores it. */
 const PARENT = join(ROOT, '.vitest/released')
@@ -79,7 +84,7 @@ export function folderOf(version: Release | 'main'): string {
 // biome-ignore lint/suspicious/noExplicitAny: the compiler does not see the types of released code
 export type Untyped = any
 
-/** Imports files of a version, and returns all their exports: `load('0.16.6', 'src/index.ts', 'src/ops/index.ts')`. */
+/** Imports files of a version, and returns all their exports: `load('0.17.0', 'src/index.ts', 'src/ops/index.ts')`. */
 export async function load(version: Release | 'main', ...files: string[]): Promise<Untyped> {
   const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folderOf(version), file)).href)))
   return Object.assign({}, ...modules)
