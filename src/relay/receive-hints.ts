@@ -5,6 +5,7 @@ import { type HandedGroup, mergeHints, type RetryMark, readHint } from './hints/
 import { retryRows } from './retry-rows.ts'
 import type { RelayRun } from './run.ts'
 import { takeOver } from './take-over.ts'
+import { createTimerLines } from './timer-lines.ts'
 
 const REMEMBER_MS = 30_000
 
@@ -25,7 +26,7 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   for (const [pk, until] of run.hints.nearUntil) if (until <= run.clock.now()) run.hints.nearUntil.delete(pk)
   for (const [pk, at] of run.hints.failedAt) if (at < run.clock.now() - REMEMBER_MS) run.hints.failedAt.delete(pk)
 
-  const { groups, timers, retries } = mergeHints(hints)
+  const { groups, timers, handedTimers, retries } = mergeHints(hints)
   // One group cannot open a breaker, because it always fails with the same event. If each of its hand-overs tried that
   // event three times, they would queue up, and delay the group at the healthy destinations.
   if (groups.length > 0) for (const sender of run.senders) sender.giveUpEarly()
@@ -35,13 +36,17 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   const sendTimersAndGroups = async (): Promise<void> => {
     const unsentTimers: UnsettledRow[] = []
     const [, ...left] = await Promise.all([
-      fireTimers({ ...run, unsentTimers }, timers),
+      fireTimers({ ...run, unsentTimers }, timers, createTimerLines(run, 'wake-up')),
       ...groups.map((group) => receiveGroup(run, group)),
     ])
     const { sweeper } = await arrangeRetries(run, [...unsentTimers, ...left.flat()], hop)
     if (sweeper !== undefined) run.telemetry.count('leftToSweeper', sweeper.length)
   }
-  await Promise.all([sendTimersAndGroups(), retryRows(run, retries, hop)])
+  await Promise.all([
+    sendTimersAndGroups(),
+    fireTimers(run, handedTimers, createTimerLines(run, 'hand-over')),
+    retryRows(run, retries, hop),
+  ])
 }
 
 /** Sends a group, and returns the rows that stay pending and have not been given retries yet. */

@@ -41,6 +41,9 @@ export function readReplaced(before: RowImage, after: RowImage, regions: RegionF
   return { id, image: before, key: source === undefined ? { pk: `K#${id}`, sk: '-' } : rowKey({ source, key: id }) }
 }
 
+/** The attributes of a `KeyRow` that no unsent row of a group has. */
+const KEY_ROW_ONLY = ['group', 'sequence', 'expires']
+
 /**
  * Builds the write that restores an overwritten row under its new key, in its previous state. It uses `UpdateItem`,
  * because the relay has no permission for `PutItem`.
@@ -54,7 +57,12 @@ export function restoreUpdate(tableName: string, { id, key, image }: ReplacedRow
     ...(rowState(textOf(kept['shard'])) === 'pending' ? pendingFrom(key, at) : {}),
   })
   const set = Object.fromEntries(attributes.map(([name, value]) => [name, forSdk(value)]))
-  return asUpdate(tableName, itemKey(key), { set, expect: { pk: undefined } })
+  if (kept['v'] === undefined || KEY_ROW_ONLY.some((name) => name in kept))
+    return asUpdate(tableName, itemKey(key), { set, expect: { pk: undefined } })
+
+  // A fired timer without a key has left a `KeyRow` under its id. The restored row takes its place.
+  const condition = 'attribute_not_exists(#pk) OR (#id = :id AND attribute_exists(#sequence))'
+  return asUpdate(tableName, itemKey(key), { set, remove: KEY_ROW_ONLY, condition })
 }
 
 function forSdk(attribute: Attribute): AttributeValue {

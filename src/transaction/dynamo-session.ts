@@ -1,9 +1,6 @@
 import {
   type DynamoDBClient,
   GetItemCommand,
-  QueryCommand,
-  type QueryCommandInput,
-  type QueryCommandOutput,
   TransactGetItemsCommand,
   type TransactGetItemsCommandOutput,
   TransactWriteItemsCommand,
@@ -12,10 +9,9 @@ import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
 import { regionOf } from '../aws/region.ts'
 import { withTimeLimit } from '../aws/time-limit.ts'
-import { OutboxError } from '../base/errors.ts'
 import { checkClient, invalidSetting } from '../base/options.ts'
-import { SEQUENCE_DIGITS } from '../event/event.ts'
-import { isOrderedKey, itemKey, type RowKey } from '../table/row.ts'
+import { readGroupEnd } from '../table/dynamo-group-end.ts'
+import { itemKey, type RowKey } from '../table/row.ts'
 import type { Session } from './commit.ts'
 import {
   type AttributeWrite,
@@ -76,7 +72,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
  * Implements the session's reads. They use low-level commands, so rows are returned as AttributeValues with either kind
  * of client.
  */
-function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'probe' | 'highestSequence'> {
+function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'probe' | 'readGroupEnd'> {
   return {
     region: () => regionOf(client),
     readRows: async (tableName, keys) => {
@@ -86,22 +82,7 @@ function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'p
       return keys.map((_, n) => output.Responses?.[n]?.Item)
     },
     probe: (TableName) => client.send(new GetItemCommand({ TableName, Key: itemKey({ pk: '-', sk: '-' }) })),
-    highestSequence: async (tableName, pk) => {
-      // Usually the first row is the newest event. Rows that other programs put under the group's key are skipped.
-      let after: string | undefined
-      for (let page = 0; page < MAX_PAGES; page++) {
-        const command = new QueryCommand(highestInput(tableName, pk, after))
-        const output: QueryCommandOutput = await client.send(command)
-        const numbers = (output.Items ?? []).map(({ sk }) => sk?.S ?? '')
-        const highest = numbers.find((sk) => isOrderedKey({ pk, sk }))
-        if (highest !== undefined) return Number(highest)
-        if (numbers.length === 0) return undefined
-        after = numbers.at(-1)
-      }
-
-      const message = `Cannot find the newest event of a group in the table ${tableName}: more than ${(MAX_PAGES - 1) * FURTHER_ROWS} rows of another program have the group's key. Move these rows to another table.`
-      throw new OutboxError('UNAVAILABLE', message)
-    },
+    readGroupEnd: (tableName, pk) => readGroupEnd((query) => client.send(query), tableName, pk),
   }
 }
 
@@ -126,28 +107,4 @@ const ATTRIBUTES = [
 const IDENTITY = {
   ProjectionExpression: ATTRIBUTES.map((name) => `#${name}`).join(', '),
   ExpressionAttributeNames: Object.fromEntries(ATTRIBUTES.map((name) => [`#${name}`, name])),
-}
-
-/**
- * The search for a group's newest event first reads a single row. If that row is not an event, it continues with this
- * many rows per query.
- */
-const FURTHER_ROWS = 100
-const MAX_PAGES = 20
-
-function highestInput(tableName: string, pk: RowKey['pk'], after: string | undefined): QueryCommandInput {
-  return {
-    TableName: tableName,
-    KeyConditionExpression: 'pk = :pk AND sk BETWEEN :first AND :last',
-    ExpressionAttributeValues: {
-      ':pk': { S: pk },
-      ':first': { S: '0'.repeat(SEQUENCE_DIGITS) },
-      ':last': { S: '9'.repeat(SEQUENCE_DIGITS) },
-    },
-    ProjectionExpression: 'sk',
-    ScanIndexForward: false,
-    Limit: after === undefined ? 1 : FURTHER_ROWS,
-    ConsistentRead: true,
-    ...(after === undefined ? {} : { ExclusiveStartKey: itemKey({ pk, sk: after }) }),
-  }
 }

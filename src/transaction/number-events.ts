@@ -1,5 +1,6 @@
 import { invalidEvent } from '../event/validate.ts'
-import { type Draft, groupOf } from './call.ts'
+import type { GroupEnd } from '../table/dynamo-group-end.ts'
+import { type Draft, groupOf, OWN_NUMBERS } from './call.ts'
 
 /** The sequence numbers to use for a group's new events that have `sequence: 'auto'`. */
 export type Numbering = {
@@ -48,23 +49,32 @@ export function numberingAfter(highest: number | undefined, now: number): Number
   return { next, highest: highest ?? 0, others }
 }
 
+/** Returns why a timer cannot join the group that has this end, or undefined if it can. */
+export function whyNoTimer(end: GroupEnd | undefined): string | undefined {
+  if (end === undefined) return undefined
+  if (end.highest < LOWEST_AUTO) return OWN_NUMBERS
+  // Workers look only at the row before theirs. Behind a row that the relay has sent, they would no longer see a hold.
+  return end.awaitsWorkers ? "workers handle the group's events" : undefined
+}
+
 /** An event's position in its group: its sequence number, and the previous event's sequence number if that is known. */
 export type GroupPosition = { readonly sequence: number; readonly prev?: number }
 
 /**
  * Returns each event's position in its group, in the order of `drafts`. Events with `sequence: 'auto'` get their
- * group's next sequence numbers. The entry is undefined for an event that has no group or is already `stored`.
+ * group's next sequence numbers. The entry is undefined for an event that takes no place in a group now, or
+ * whose index is not in `placed`.
  */
 export function assignPositions(
   drafts: readonly Draft[],
   numberings: ReadonlyMap<string, Numbering>,
-  stored: ReadonlyMap<number, unknown>,
+  placed: readonly number[],
 ): (GroupPosition | undefined)[] {
   /** The most recently assigned sequence number in each group. */
   const last = new Map<string, number>()
   return drafts.map((draft, n) => {
     const group = groupOf(draft)
-    if (group === undefined || stored.has(n)) return undefined
+    if (group === undefined || !placed.includes(n)) return undefined
 
     const { next = Number.NaN, highest } = numberings.get(group) ?? {}
     const before = last.get(group)

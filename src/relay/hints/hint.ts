@@ -60,7 +60,7 @@ export function openHints(given: HintQueues = {}): Hints {
 
   return {
     ...queues,
-    pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0, 'retry-hand-over': 0 },
+    pausedUntil: { 'hand-over': 0, 'wake-up': 0, timers: 0, retry: 0, 'retry-hand-over': 0 },
     nearUntil: new Map(),
     failedAt: new Map(),
   }
@@ -84,6 +84,8 @@ export type RetryMark = {
 export type Hint = { readonly retry?: RetryMark | undefined } & (
   | { readonly kind: 'hand-over'; readonly pk: string; readonly sequences: readonly number[] }
   | { readonly kind: 'wake-up'; readonly keys: readonly RowKey[] }
+  /** Due timers of one group, in the queue for hand-overs. A release that cannot fire them in their group drops this. */
+  | { readonly kind: 'timers'; readonly keys: readonly RowKey[] }
 )
 
 export type RetriedKey = RowKey & RetryMark
@@ -102,7 +104,7 @@ export function readHint(body: string): Hint | undefined {
     const { kind, pk, sequences, keys, retry } = JSON.parse(body)
     if (retry !== undefined && ![retry.hop, retry.until].every(Number.isFinite)) return undefined
     if (kind === 'hand-over' && isText(pk) && sequences.every(isSequence)) return { kind, pk, sequences, retry }
-    return kind === 'wake-up' && keys.every(isKey) ? { kind, keys, retry } : undefined
+    return (kind === 'wake-up' || kind === 'timers') && keys.every(isKey) ? { kind, keys, retry } : undefined
   } catch {
     return undefined
   }
@@ -112,6 +114,7 @@ export function readHint(body: string): Hint | undefined {
 export function mergeHints(hints: readonly Hint[]): {
   readonly groups: readonly HandedGroup[]
   readonly timers: readonly RowKey[]
+  readonly handedTimers: readonly RowKey[]
   readonly retries: readonly RetriedKey[]
 } {
   const sorted = hints.toSorted((a, b) => (a.retry?.until ?? 0) - (b.retry?.until ?? 0))
@@ -124,6 +127,7 @@ export function mergeHints(hints: readonly Hint[]): {
       return { pk, marks, sequences: [...marks.keys()].sort((a, b) => a - b) }
     }),
     timers: distinct(wakeUps.flatMap(({ keys, retry }) => (retry ? [] : keys.map(({ pk, sk }) => ({ pk, sk }))))),
+    handedTimers: distinct(hints.flatMap((hint) => (hint.kind === 'timers' ? hint.keys : []))),
     retries: distinct(
       wakeUps.flatMap(({ keys, retry }) => (retry ? keys.map(({ pk, sk }) => ({ ...retry, pk, sk })) : [])),
     ),

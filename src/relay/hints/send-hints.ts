@@ -30,7 +30,13 @@ const PAUSE_MS = 30_000
  * These pauses are short, because a timer or a retry needs its hint. A stream invocation can send a group itself, but
  * would cause duplicates if it kept doing so while retries hand that group over.
  */
-const PAUSE_AFTER_FAST_FAILURE_MS = { 'hand-over': 1_000, 'wake-up': 1_000, retry: 0, 'retry-hand-over': 0 }
+const PAUSE_AFTER_FAST_FAILURE_MS = {
+  'hand-over': 1_000,
+  'wake-up': 1_000,
+  timers: 1_000,
+  retry: 0,
+  'retry-hand-over': 0,
+}
 /** Each hint of a retry has its own pause, so that its failure delays no other kind of hint. */
 const RETRY_KINDS = { 'wake-up': 'retry', 'hand-over': 'retry-hand-over' } as const
 /**
@@ -60,6 +66,19 @@ export async function handOver(
   if (send === undefined) return false
   return sendHint(run, { kind: 'hand-over', pk, sequences, retry }, (body, signal) =>
     send({ body, groupId: sha256(pk), deduplicationId: run.clock.id() }, signal),
+  )
+}
+
+/**
+ * Asks another relay invocation to fire up to 100 due timers of the group `pk`. They have their own message group, so
+ * they need not wait until the group's backlog is sent. Returns false if that was not possible.
+ */
+export async function handOverTimers(run: HintingRun, pk: string, timers: readonly RowKey[]): Promise<boolean> {
+  const send = run.hints.handOver
+  if (send === undefined) return false
+  if (timers.length === 0) return true
+  return sendHint(run, { kind: 'timers', keys: timers.map(({ pk, sk }) => ({ pk, sk })) }, (body, signal) =>
+    send({ body, groupId: `timers-${sha256(pk)}`, deduplicationId: run.clock.id() }, signal),
   )
 }
 
@@ -129,7 +148,7 @@ async function sendHint(
   send: (body: string, signal: AbortSignal) => Promise<unknown>,
 ): Promise<boolean> {
   const { pausedUntil } = run.hints
-  const kind = hint.retry === undefined ? hint.kind : RETRY_KINDS[hint.kind]
+  const kind = hint.retry === undefined || hint.kind === 'timers' ? hint.kind : RETRY_KINDS[hint.kind]
   const begun = run.clock.now()
   if (begun < pausedUntil[kind] || run.timeIsUp()) return false
 

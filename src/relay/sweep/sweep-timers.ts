@@ -6,6 +6,7 @@ import { ALL_SCHEDULED_SHARDS } from '../../table/row.ts'
 import { fireTimers, untilDue } from '../fire-timers.ts'
 import { NEAR_MS, sendWakeUps } from '../hints/send-hints.ts'
 import type { RelayRun } from '../run.ts'
+import { createTimerLines, type TimerLines } from '../timer-lines.ts'
 
 /**
  * How many batches of timers can fire concurrently. It is more than one, so that a slow request does not delay the
@@ -40,18 +41,19 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   const until = run.hints.wakeUp === undefined ? run.end : run.clock.now() + NEAR_MS
   const reasons: string[] = []
   const awaited: IndexEntry[] = []
+  const lines = createTimerLines(run, 'sweeper')
   let overdueMs = 0
 
   for await (const entries of waitingEntries(run, until, reasons)) {
     const missed = run.clock.now() - (run.hints.wakeUp === undefined ? 0 : WAKING_MS)
     const { due = [], later = [] } = Object.groupBy(entries, (entry) => (entry.due <= missed ? 'due' : 'later'))
-    const [late, left] = await Promise.all([fireTimers(run, due), sendWakeUps(run, later)])
+    const [late, left] = await Promise.all([fireTimers(run, due, lines), sendWakeUps(run, later)])
     overdueMs = Math.max(overdueMs, late)
     awaited.push(...left.filter((entry) => entry.due <= run.end))
     if (run.timeIsUp() || awaited.length >= MAX_AWAITED) break
   }
 
-  await fireWhenDue(run, awaited)
+  await fireWhenDue(run, awaited, lines)
   await run.marker.flush()
 
   if (reasons.length > 0) {
@@ -83,7 +85,7 @@ async function* waitingEntries(run: RelayRun, until: number, reasons: string[]):
   while (cursors.length > 0) yield (await Promise.all(cursors.splice(0).map(read))).flat()
 }
 
-async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promise<void> {
+async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[], lines: TimerLines): Promise<void> {
   const left = timers.toSorted((a, b) => a.due - b.due)
   const pool = createPool(CONCURRENT_MOMENTS)
   while (left[0] !== undefined && !run.timeIsUp()) {
@@ -93,7 +95,7 @@ async function fireWhenDue(run: RelayRun, timers: readonly IndexEntry[]): Promis
     const due = left.splice(0, end === -1 ? left.length : end)
     // Do not await the writes that mark the fired rows as relayed. If DynamoDB throttled those writes, the next timers
     // would be late. `sweepTimers` awaits the writes at the end.
-    await pool.start(() => fireTimers(run, due).then(() => void run.marker.flush()))
+    await pool.start(() => fireTimers(run, due, lines).then(() => void run.marker.flush()))
   }
   await pool.idle()
 }
