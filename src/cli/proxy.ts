@@ -15,6 +15,9 @@ import { usageError } from './io.ts'
  */
 const CONNECT_MS = 10_000
 
+/** The first one that is set names the proxy. */
+const VARIABLES = ['https_proxy', 'HTTPS_PROXY', 'all_proxy', 'ALL_PROXY']
+
 /** It does not repeat the value, which may contain a password. */
 const INVALID_URL =
   'HTTPS_PROXY (or ALL_PROXY) is not a valid URL such as http://user:password@proxy:3128. Percent-encode special characters of the user name and password, such as # as %23.'
@@ -23,12 +26,15 @@ const INVALID_URL =
 export function proxyFor(host: string, port: number): URL | undefined {
   // As with curl and the AWS CLI, a domain in `NO_PROXY` covers its subdomains.
   const domains = host.split('.').map((_, n, labels) => labels.slice(n).join('.'))
-  const addresses = domains.map((domain) =>
-    getProxyForUrl({ protocol: 'https:', host: domain, port: String(port) } as Url),
-  )
-  const [address = ''] = addresses
+  const isDirect = (domain: string): boolean =>
+    getProxyForUrl({ protocol: 'https:', host: domain, port: String(port) } as Url) === ''
+  if (domains.some(isDirect)) return undefined
+
+  // The library would take a proxy without a scheme for `https://`. The AWS CLI takes it for `http://`.
+  const given = VARIABLES.map((name) => process.env[name]).find(Boolean) ?? ''
+  const address = given.includes('://') ? given : `http://${given}`
   // A SOCKS proxy is taken to be meant for other programs.
-  if (addresses.includes('') || address.startsWith('socks')) return undefined
+  if (/^socks\w*:\/\//.test(address)) return undefined
 
   const url = URL.parse(address)
   // An unescaped `/`, `?` or `#` ends the host early. The supposed host is then the start of the credentials.

@@ -127,9 +127,26 @@ describe('HTTPS_PROXY', () => {
     expect(aws.signers.size).toEqual(1)
   })
 
-  it('needs http:// before a proxy without TLS, and says so', async () => {
+  it.each(['HTTPS_PROXY', 'https_proxy', 'ALL_PROXY'])('takes a %s without a scheme for http://', async (variable) => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
-    const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('http://', '') })
+    await aws.status([], { [variable]: proxy.address.replace('http://', '') })
+    expect([...proxy.tunnels]).toEqual([aws.host])
+    expect(aws.signers.size).toBe(1)
+  })
+
+  it.each([
+    ['proxy:3128', 'http://proxy:3128'],
+    ['socks-gateway:3128', 'http://socks-gateway:3128'],
+    ['[::1]:3128', 'http://[::1]:3128'],
+    ['https://proxy:3128', 'https://proxy:3128'],
+  ])('reads %s as %s, and prefers it to ALL_PROXY', (HTTPS_PROXY, origin) => {
+    setProxyVariables({ HTTPS_PROXY, ALL_PROXY: 'other:8080' })
+    expect(proxyFor('aws.invalid', 443)?.origin).toBe(origin)
+  })
+
+  it('says so if https:// stands before a proxy without TLS', async () => {
+    const [aws, proxy] = [await startAws('https'), await startProxy()]
+    const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('http://', 'https://') })
     expect(code).toBe(2)
     expect(err).toMatch(/^error: The proxy https:\/\/127.* begin its URL with http:\/\//)
     expect(aws.signers.size).toBe(0)
