@@ -6,12 +6,12 @@ import { propertyOf } from '../../src/base/errors.ts'
 import { renderResource, settingOf } from '../rendered-resource.ts'
 
 /**
- * Warns of each EventBridge rule or schedule whose messages the consumer's queue will reject. They send no deduplication
- * id, so a FIFO queue needs content-based deduplication. Imported queues and other stacks are not checked.
+ * Returns an error if the consumer's queue will reject the messages of an EventBridge rule or schedule. They send no
+ * deduplication id, so a FIFO queue needs content-based deduplication. Imported queues and other stacks are not checked.
  */
-export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
+export function checkRuleTargets(consumer: Construct, queue: IQueue): string[] {
   const resource = queue.node.defaultChild
-  if (!CfnResource.isCfnResource(resource)) return
+  if (!CfnResource.isCfnResource(resource)) return []
 
   const { stack } = resource
   const isQueue = (target: unknown): boolean =>
@@ -20,12 +20,14 @@ export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
     .findAll()
     .filter((one) => CfnResource.isCfnResource(one))
     .filter((one) => Stack.of(one) === stack && targetsOf(one).some(isQueue))
-  if (rules.length === 0 || !needsDeduplicationId(resource)) return
+  if (rules.length === 0 || !needsDeduplicationId(resource)) return []
 
   const text = `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule or schedule sends no deduplication id. Let it invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`
+  if (rules.some(isAlwaysEnabled)) return [text]
+
   // An app whose rules never fire is sound, and a warning would fail its `cdk synth --strict`.
-  if (rules.some(isAlwaysEnabled)) Annotations.of(consumer).addWarningV2('dynamodb-outbox:rule-to-fifo-queue', text)
-  else Annotations.of(consumer).addInfo(text)
+  Annotations.of(consumer).addInfo(text)
+  return []
 }
 
 /** False also if a parameter or a condition decides. */

@@ -27,12 +27,10 @@ function override<One extends Construct>(one: One, value: unknown, path = 'Conte
   return one
 }
 
-function warningsOf(build: (stack: Stack) => unknown) {
+function synthesize(build: (stack: Stack) => unknown): Annotations {
   const stack = new Stack(createApp(), 'Stack')
   build(stack)
   return Annotations.fromStack(stack)
-    .findWarning('*', Match.stringLikeRegexp('rule-to-fifo-queue'))
-    .map(({ entry }) => entry.data)
 }
 
 const ARN = 'arn:aws:sqs:us-east-1:111111111111:jobs.fifo'
@@ -59,8 +57,8 @@ it.each<Case>([
         target: { arn: queueOf(stack).queueArn, roleArn: 'arn:aws:iam::111111111111:role/scheduler' },
       }),
   ],
-])('warns of a rule that targets %s', (_, build) => {
-  expect(warningsOf(build)).toEqual([expect.stringContaining('will reject the messages of Stack/Daily')])
+])('synthesis fails for a rule that targets %s', (_, build) => {
+  expect(() => synthesize(build)).toThrow('will reject the messages of Stack/Daily')
 })
 
 it.each<Case>([
@@ -82,8 +80,8 @@ it.each<Case>([
         Queue.fromQueueAttributes(stack, 'Shared', { queueArn: queueOf(stack).queueArn, fifo: true }),
       ),
   ],
-])('does not warn of a rule that targets %s', (_, build) => {
-  expect(warningsOf(build)).toEqual([])
+])('synthesis accepts a rule that targets %s', (_, build) => {
+  expect(synthesize(build).findInfo('*', Match.stringLikeRegexp('will reject'))).toEqual([])
 })
 
 it.each<[string, (rule: CfnRule) => unknown]>([
