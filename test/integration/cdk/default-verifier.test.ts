@@ -2,7 +2,7 @@ import { Aspects, CfnResource, Duration, Fn, Lazy, NestedStack, Stack, Stage } f
 import { Template } from 'aws-cdk-lib/assertions'
 import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Vpc } from 'aws-cdk-lib/aws-ec2'
-import { PolicyStatement, Role } from 'aws-cdk-lib/aws-iam'
+import { type Policy, PolicyStatement, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
@@ -13,9 +13,6 @@ const TABLE = 'arn:aws:dynamodb:eu-central-1:111111111111:table/events'
 
 const OBSTACLES: Record<string, (stack: Stack) => TransactionalOutboxProps> = {
   alarms: () => ({ alarms: false }),
-  table: (stack) => ({
-    table: TableV2.fromTableAttributes(stack, 'Own', { tableArn: TABLE, tableStreamArn: `${TABLE}/stream/1` }),
-  }),
   role: (stack) => ({ role: Role.fromRoleName(stack, 'Own', 'own') }),
   vpc: (stack) => ({
     vpc: Vpc.fromVpcAttributes(stack, 'Own', { vpcId: 'vpc-1', availabilityZones: ['a'], privateSubnetIds: ['net-1'] }),
@@ -33,6 +30,30 @@ function create(propsIn: (stack: Stack) => TransactionalOutboxProps) {
 describe('an outbox without the prop `verify`', () => {
   it.each([{}, { keepRelayed: Duration.days(4) }])('has a verifier with the props %o', (props) => {
     expect(create(() => props)).toEqual({ hasVerifier: true, infos: [] })
+  })
+
+  it.each<[string, (stack: Stack) => TransactionalOutboxProps]>([
+    [
+      '`table`',
+      (stack) => ({
+        table: TableV2.fromTableAttributes(stack, 'Own', { tableArn: TABLE, tableStreamArn: `${TABLE}/stream/1` }),
+      }),
+    ],
+    [
+      'a `role` of the same app',
+      (stack) => ({ role: new Role(stack, 'Own', { assumedBy: new ServicePrincipal('lambda.amazonaws.com') }) }),
+    ],
+  ])('has a verifier with %s, which may read the ledgers in all stacks', (_, propsIn) => {
+    expect(create(propsIn)).toEqual({ hasVerifier: true, infos: [] })
+
+    const app = createApp()
+    const [shop, mail] = [new Stack(app, 'Shop', { env }), new Stack(app, 'Mail', { env })]
+    const outbox = new TransactionalOutbox(shop, 'Outbox', propsIn(shop))
+    outbox.addConsumer('Near', { handler: someFunction(shop) })
+    outbox.addConsumer('Far', { handler: someFunction(mail) })
+    expect(grantsFor('Far', [shop, mail])).toEqual(['Mail'])
+    const policy = outbox.verifier?.role?.node.findChild('DefaultPolicy') as Policy
+    expect(JSON.stringify(shop.resolve(policy.document))).toMatch(/dynamodb:Scan.*NearLedger/)
   })
 
   it.each(Object.entries(OBSTACLES))('has none with the prop `%s`, and says so', (name, propsIn) => {
