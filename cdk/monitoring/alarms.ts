@@ -98,12 +98,13 @@ const START_MINUTES = 15
 
 /**
  * Keeps a new alarm on missing data from firing before its metric exists. CloudWatch ends the warm-up early once it has
- * enough data. A CDK that does not know the property ignores it.
+ * enough data. It is set as an override, because an older CDK drops a property that it does not know.
  */
 function warmUp(alarm: Alarm, evaluationPeriods: number): void {
   const resource = alarm.node.defaultChild as CfnAlarm
   const periodMinutes = alarm.metric.toMetricConfig().metricStat?.period.toMinutes() ?? 0
-  resource.warmUpConfiguration = { warmUpPeriodDurationInMinutes: START_MINUTES + evaluationPeriods * periodMinutes }
+  const minutes = START_MINUTES + evaluationPeriods * periodMinutes
+  resource.addPropertyOverride('WarmUpConfiguration.WarmUpPeriodDurationInMinutes', minutes)
 }
 
 /** Words an alarm's threshold: in minutes if they are whole, and otherwise in seconds. */

@@ -150,14 +150,33 @@ describe('HandlerErrors', () => {
   const failingAt = (...minutes: number[]): Periods =>
     Array.from({ length: Math.max(...minutes) / 5 + 1 }, (_, n) => ({ Errors: Number(minutes.includes(n * 5)) }))
 
-  it.each([5, 30, 90, 720])(
-    'needs two failures within a visibility timeout of %i minutes, and a little more',
-    (minutes) => {
-      const alarm = consumerAlarm('HandlerErrors', { visibilityTimeout: Duration.minutes(minutes) })
-      const failures = [failingAt(0), failingAt(0, minutes), failingAt(0, minutes + 5), failingAt(0, minutes + 10)]
-      expect(failures.map((periods) => goesOff(alarm, periods))).toEqual([false, true, true, false])
-    },
-  )
+  it.each([5, 30, 90])('needs two failures within two visibility timeouts of %i minutes', (minutes) => {
+    const alarm = consumerAlarm('HandlerErrors', { visibilityTimeout: Duration.minutes(minutes) })
+    const failures = [
+      failingAt(0),
+      failingAt(0, minutes),
+      failingAt(0, 2 * minutes + 5),
+      failingAt(0, 2 * minutes + 10),
+    ]
+    expect(failures.map((periods) => goesOff(alarm, periods))).toEqual([false, true, true, false])
+  })
+
+  it.each([
+    { minutes: 5, lateSeconds: 20 },
+    { minutes: 30, lateSeconds: 0 },
+    { minutes: 30, lateSeconds: 100 },
+    { minutes: 90, lateSeconds: 20 },
+    { minutes: 720, lateSeconds: 0 },
+  ])('stays on while one group fails every $minutes minutes and $lateSeconds s', ({ minutes, lateSeconds }) => {
+    const alarm = consumerAlarm('HandlerErrors', { visibilityTimeout: Duration.minutes(minutes) })
+    const times = Array.from({ length: 17 }, (_, n) => 5 * Math.floor((n * (minutes + lateSeconds / 60)) / 5))
+    const periods = [...failingAt(...times), ...Array(2 * minutes).fill({})]
+    const states = periods.map((_, n) => goesOff(alarm, periods.slice(0, n + 1)))
+
+    expect(states.filter((isOn, n) => isOn !== (states[n - 1] ?? false))).toEqual([true, false])
+    // CloudWatch's limit for periods of 5 minutes.
+    expect(alarm.EvaluationPeriods).toBeLessThanOrEqual(288)
+  })
 
   it("needs only one failure if the queue's visibility timeout is unknown", () => {
     const stack = new Stack(createApp(), 'Imports')
