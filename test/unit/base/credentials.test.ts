@@ -117,9 +117,64 @@ it.each([
   `${UNPARSED}undefined/users/a:b@example.com`,
   `${UNPARSED}https://pay%.example/users/a:b@example.com`,
   `${UNPARSED}http://localhost:undefined/v1, says ada@example.com`,
-  'GET https://pay.example:8443/users/ada@example.com failed',
+  'GET https://pay.example/users/ada@example.com failed',
+  'https://api.example: timeout while mailing ada@example.com',
+  'https://api.example:8443 timed out while mailing ada@example.com',
+  'https://api.example:8443/v1: timeout while mailing ada@example.com',
+  '{"request":{"url":"https://pay.example:8443"},"user":"ada@example.com"}',
+  JSON.stringify('{"url":"https://pay.example:8443/v1","user":"ada@example.com"}'),
+  'https://registry.example:4873/@shop/events',
+  'at run (file:///app/node_modules/@shop/mail/index.js:3:7)',
+  'http://[::1]:8443/users/ada@example.com',
+  'ssh://git.example:shop/events\nask ada@example.com',
 ])('finds no password in %s', (text) => {
   expect(redactUrls(text)).toBe(text)
+})
+
+it.each([
+  'cannot connect to postgres://LOGIN@db.example/x',
+  'postgres://LOGIN@db.example:5432/x is down, tell ada@example.com',
+  '{"url":"redis://LOGIN@cache","user":"ada@example.com"}',
+  "tried 'amqp://LOGIN@one.example' and 'amqp://LOGIN@[::1]:5672'",
+  'jdbc:mysql://LOGIN@db.example/x?ssl=true',
+])('hides a password with unescaped characters, and keeps the rest of %s', (text) => {
+  const hidden = text.replaceAll('LOGIN', '[hidden]')
+  for (const login of [
+    'app:p#ss/w?rd',
+    'app:p@ss/w@rd',
+    'app:/pass',
+    'app:"pass',
+    'app:1234',
+    'app:123456/pass',
+    'app:12-x',
+    'app:my pass phrase',
+    ':p#ss',
+    'app@example.com:p?ss',
+    '[hidden]',
+  ])
+    expect(redactUrls(text.replaceAll('LOGIN', login))).toBe(hidden)
+})
+
+it.each([
+  ['postgres://app:1234#pass@db.example/x', 'postgres://app:1234#[hidden]@db.example/x'],
+  ['https://pay.example:8443/users/ada@example.com failed', 'https://pay.example:8443/[hidden]@example.com failed'],
+  ['https://me:p#ss@pay.example?token=abc&page=2 failed', 'https://[hidden]@pay.example?token=[hidden]&page=2 failed'],
+  ['https://me:pass@pay.example?token=abc@def failed', 'https://[hidden]@ failed'],
+])('hides everything that could be a secret in %s', (text, hidden) => {
+  expect([redactUrls(text), redactUrls(hidden)]).toEqual([hidden, hidden])
+})
+
+it.each(['a', ' ', '@', 'a ', '"', '"}', '",\\', '://a:b ', '?a'])(
+  'gets through a password with 1 MB of %s',
+  (part) => {
+    expect(redactUrls(`://me:#${part.repeat(1e6 / part.length)}\n!`).endsWith('!')).toBe(true)
+  },
+)
+
+it('keeps an unescaped password out of a stored reason', () => {
+  expect(failureReason('postgres://app:p#ss/w?rd@db.example/x is down')).toBe(
+    'postgres://[hidden]@db.example/x is down',
+  )
 })
 
 it('hides a password before a stored reason is truncated', () => {
