@@ -6,9 +6,13 @@ import { upTo } from '../../support/up-to.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', undefined, undefined]
 
-it.each([1, 2, 3])(
-  'workers and claimers of the last release share a table with current ones, and handle each event once and in order (seed %i)',
-  async (seed) => {
+it.each([
+  ['workers', 1],
+  ['workers', 2],
+  ['claimers', 3],
+] as const)(
+  '%s of the last release share a table with current ones, and handle each event once and in order (seed %i)',
+  async (kind, seed) => {
     const kit = openWiredWorkers()
     const random = seededRandom(seed)
     const clock = { ...kit.clock, random }
@@ -69,15 +73,18 @@ it.each([1, 2, 3])(
     }
 
     const versions = [LAST_RELEASE, 'main'] as const
-    const kills = [await startWorker(LAST_RELEASE), await startWorker('main')]
-    for (const version of versions) await startClaimer(version)
+    const kills: (() => void)[] = []
+    for (const version of versions) {
+      if (kind === 'workers') kills.push(await startWorker(version))
+      else await startClaimer(version)
+    }
     const written: string[] = []
     for (const round of upTo(20)) {
       const events = GROUPS.map((group, n) => ({ group, data: `${group ?? `k${n}`} ${round}` }))
       await kit.write(...events)
       written.push(...events.map(({ data }) => data))
       await kit.pass(2000)
-      if (round % 5 > 0) continue
+      if (kind === 'claimers' || round % 5 > 0) continue
       kills[round % 2]?.()
       kills[round % 2] = await startWorker(versions[round % 2] ?? 'main')
     }
@@ -89,6 +96,6 @@ it.each([1, 2, 3])(
       const inGroup = (names: readonly string[]) => names.filter((name) => name.startsWith(`${group} `))
       expect(inGroup(effects)).toEqual(inGroup(written))
     }
-    expect(takers.size).toBe(4)
+    expect(takers.size).toBe(2)
   },
 )

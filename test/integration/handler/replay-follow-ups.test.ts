@@ -256,7 +256,9 @@ describe('a replayed commit with items, and with an event that no earlier run ha
     await processOnce(ledger, options, (ctx) => ctx.commit([once('old')]))
 
     const again = (round: number, id: string) =>
-      processOnce(ledger, { ...options, round }, (ctx) => ctx.commit([once(id)], { events: [RECEIPT] }).catch((e) => e))
+      processOnce(ledger, { ...options, round }, (ctx) =>
+        ctx.commit([once(id)], { events: [RECEIPT] }).catch(({ code, details }) => ({ code, details })),
+      )
     expect(await again(1, 'old')).toMatchObject({ result: { code: 'CONDITION_FAILED', details: { index: 0 } } })
     expect(await again(2, 'new')).toMatchObject({ status: 'exhausted', reason: REFUSED })
     expect(shop.orders.items()).toHaveLength(1)

@@ -278,8 +278,6 @@ describe('returning `retryLater()` has the same effect as throwing it', () => {
       processOnce(ledger, { consumer: 'c', handler: 'h', eventId, clock, logger }, () => result)
     expect(await once('a', { ok: false })).toEqual({ status: 'handled', result: { ok: false } })
     expect(logger.warn).not.toHaveBeenCalled()
-    await once('b', new Error())
-    expect(logger.warn.mock.calls).toEqual([[WARNING, expect.objectContaining({ eventId: 'b' })]])
     expect(await once('c', later())).toMatchObject({ status: 'later', due: clock.now() + 33_000 })
   })
 

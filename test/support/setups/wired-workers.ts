@@ -87,7 +87,13 @@ export function openWiredWorkers() {
     wire,
     /** The options of one process. */
     wired,
-    /** The same options, without the wire. */
+    /** Options for a claimer that stands for a process of the worker, with claims that a test ends. It owns no source. */
+    besideWorker: () => {
+      const options = wired()
+      const swapWorkerName = async () => ({ status: 'stored', previous: undefined }) as const
+      return { ...options, ledger: { ...options.ledger, swapWorkerName } }
+    },
+    /** The options of `wired`, without the wire. */
     shared,
     logs,
     row,

@@ -160,7 +160,7 @@ describe.each([
   async function afterCrash(): Promise<WiredWorkers> {
     const kit = openWiredWorkers()
     await kit.write(...events)
-    await claimerOf(kit, { leaseSeconds: 30 }).claim()
+    await createClaimer({ ...kit.besideWorker(), consumer: 'shop', handler: 'h', leaseSeconds: 30 }).claim()
     return kit
   }
 

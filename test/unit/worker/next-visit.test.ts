@@ -12,7 +12,7 @@ const inGroup = (data: string) => ({ group: 'g', data })
 const readsGroup = asks('Query', 'G#shop/g"', 'BETWEEN')
 const count = ({ wire }: WiredWorkers, match: typeof readsIndex): number => wire.requests.filter(match).length
 const claimerOf = (kit: WiredWorkers, handler: string, more = {}) =>
-  createClaimer({ ...kit.wired(), consumer: 'shop', handler, ...more })
+  createClaimer({ ...kit.besideWorker(), consumer: 'shop', handler, ...more })
 
 describe('a worker', () => {
   it("returns soon if another's claim of one handler ends while it runs the next", async () => {
