@@ -52,7 +52,8 @@ export async function identifyDeadRow(
   return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared }
 }
 
-async function readEventId(system: CheckedSystem, row: RowSummary): Promise<string> {
+/** The id under which the ledger stores the row's event. */
+export async function readEventId(system: CheckedSystem, row: RowSummary): Promise<string> {
   const found = mayHaveOtherId(row) ? await readRow(system, row) : undefined
   return found === undefined ? row.id : eventIdOf(found)
 }

@@ -6,7 +6,14 @@ import { guardedUpdate } from '../../table/guard.ts'
 import { withEntry } from '../../table/history.ts'
 import { eventIdentityOf, storedIdOf } from '../../table/read-row.ts'
 import { rowKey } from '../../table/row.ts'
-import { type OperatorChange, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
+import {
+  type OperatorChange,
+  TO_FORGET_KEY,
+  TO_SET_ASIDE,
+  toDiscard,
+  toForget,
+  toRedrive,
+} from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import { wakeHeldRows } from './dynamo-held-rows.ts'
@@ -32,6 +39,10 @@ export type RowChange = 'written' | 'changed'
 
 export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
   return changeRow(system, row, toRedrive(row, actOn(system, row, entry)))
+}
+
+export function setDeadRowAside(system: CheckedSystem, row: RowSummary): Promise<RowChange> {
+  return changeRow(system, row, TO_SET_ASIDE)
 }
 
 export function discardDeadRow(

@@ -76,9 +76,15 @@ it('`status` and `dead-letters` say that a removed handler blocks a group, and w
   for (const line of ['status', 'dead-letters'])
     expect(await type(line), line).toContain('shop/mail is no longer deployed')
 
-  const command = 'discard --handler shop/mail --retrying --parked --reason removed'
+  const kept = await runCommand(['redrive', '--all', '--yes', ...world.where])
+  expect(kept).toMatchObject({ code: 1, out: expect.stringMatching(/its handler is no longer\s+deployed/) })
+
+  const command = 'redrive --handler shop/mail --set-aside'
   expect(await type('status')).toContain(command)
-  await type(`${command} --yes`)
+  expect(await type(command)).toMatch(/would be set aside.*Add --yes/)
+  const done = await runCommand([...command.split(' '), '--yes', ...world.where])
+  expect(done).toMatchObject({ code: 0, out: expect.stringContaining('1 held group continues.') })
   await world.run()
+  expect(await type('dead-letters')).toContain('3 dead letters')
   expect(shipped).toEqual(['1', 'other', '2', '3'])
 })

@@ -77,13 +77,13 @@ describe('one bad address with ten orders behind it', () => {
     expect(shop.shipped()).toEqual(['ship 1'])
   })
 
-  it('is released by the command of `status` after the mail handler was removed', async () => {
+  it('is released by a discard after the mail handler was removed', async () => {
     const shop = await openBadAddress()
     const system = shop.redeploy([SHIP])
     expect(await heldIn(system)).toMatchObject([
       {
         text: expect.stringContaining('c/mail is no longer deployed'),
-        command: 'discard --handler c/mail --retrying --parked --reason removed',
+        command: 'redrive --handler c/mail --set-aside',
       },
     ])
 
