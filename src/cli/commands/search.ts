@@ -117,14 +117,15 @@ function describeEvents(events: readonly SearchedEvent[]): Block {
 
 /**
  * Fills the places of each group's events by sequence. Their times do not tell their order: one transaction gives them
- * the same time, and the clocks of producers differ.
+ * the same time, and the clocks of producers differ. A timer that has not fired has no sequence, and keeps its place.
  */
 function inGroupOrder(events: readonly SearchedEvent[]): readonly SearchedEvent[] {
   const groupOf = ({ source, group }: SearchedEvent): string => JSON.stringify([source, group])
-  const lastFirst = events.toSorted((one, other) => (one.sequence ?? 0) - (other.sequence ?? 0)).reverse()
+  const placed = events.filter(({ sequence }) => sequence !== undefined)
+  const lastFirst = placed.toSorted((one, other) => (one.sequence ?? 0) - (other.sequence ?? 0)).reverse()
   const groups = Map.groupBy(lastFirst, groupOf)
 
-  return events.map((event) => (event.group === undefined ? event : (groups.get(groupOf(event))?.pop() ?? event)))
+  return events.map((event) => (event.sequence === undefined ? event : (groups.get(groupOf(event))?.pop() ?? event)))
 }
 
 function describeGaps(result: SearchResult, emptyPeriod: string | undefined): Block {

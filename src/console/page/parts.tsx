@@ -225,7 +225,7 @@ export function nameOf({
 }: PartialEventNames & Pick<EventLine, 'id' | 'timer'>): string {
   if (timer !== undefined) return timer
   if (key !== undefined && key !== id) return key
-  return group === undefined ? id : `${group} ${sequence}`
+  return group === undefined || sequence === undefined ? id : `${group} ${sequence}`
 }
 
 /** Lists the things that could not be checked. */

@@ -73,7 +73,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
 }
 
 function searchedNames({ type, source, key, group, sequence }: EventLine): readonly (string | undefined)[] {
-  return [type, source, key, group, group && `${group} ${sequence}`]
+  return [type, source, key, group, sequence === undefined ? undefined : `${group} ${sequence}`]
 }
 
 function contains(name: string | undefined, text: string): boolean {

@@ -64,10 +64,10 @@ async function scan(system: CheckedSystem): Promise<LocalTables> {
 }
 
 export function lineOf(summary: RowSummary): EventLine {
-  const { id, state, type, created, due } = summary
+  const { id, state, type, group, created, due } = summary
   const facts = {
     ...rowNames(summary),
-    ...omitUndefined({ type, created, due: state === 'waiting' ? due : undefined }),
+    ...omitUndefined({ type, group, created, due: state === 'waiting' ? due : undefined }),
   }
   return { id, stateName: stateNameInOutbox(summary), ...facts }
 }

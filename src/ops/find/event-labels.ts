@@ -20,8 +20,9 @@ export async function withLabels<Item extends Listed>(
 ): Promise<readonly (Item & { readonly timer?: string })[]> {
   const keys = items.flatMap(({ id, source, key, group, sequence }) => {
     if (source === undefined) return []
-    if (group === undefined) return rowKey({ source, key: key ?? id })
-    return sequence === undefined || key !== undefined ? [] : rowKey({ source, group, sequence })
+    return rowKey(
+      group === undefined || sequence === undefined ? { source, key: key ?? id } : { source, group, sequence },
+    )
   })
   const rows = (await ifAllowed(readRowsWithData(system, keys.slice(0, MAX_READ)), '', new Set())) ?? []
   const bodies = new Map(rows.map(({ summary, body }) => [summary.id, body]))

@@ -1,5 +1,5 @@
 import { isDone } from '../../ledger/format/state.ts'
-import { rowNames } from '../../table/row.ts'
+import { isOrderedKey, rowNames } from '../../table/row.ts'
 import { shellQuote } from '../format.ts'
 import type { FoundRow, IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import { eventIn } from '../store/row-event.ts'
@@ -44,7 +44,7 @@ export function trackKeyClashes(texts: readonly string[]): KeyClashTracker {
     addRow: (row) => {
       if (owners.size === 0) return
       // An event in a group has its key only in the body.
-      const key = row.summary.group === undefined ? row.summary.key : eventIn(row.body)?.key
+      const key = isOrderedKey(row.summary) ? eventIn(row.body)?.key : row.summary.key
       owners.get(key)?.push(eventIdOf(row))
     },
     isKeyOfOther: (text, id) => spellingsOf(text).some((key) => owners.get(key)?.some((owner) => owner !== id)),

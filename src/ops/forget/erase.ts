@@ -80,6 +80,9 @@ export async function erase(
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
   const summary = await eraseRow(system, event.row?.summary, act, undelivered, retention)
+  // A timer that has joined its group meanwhile has left its hash in the row that reserves its key.
+  if (event.names !== undefined && summary !== undefined && summary.pk !== event.row?.summary.pk)
+    await forgetKey(system, { id: event.id, ...event.names })
 
   return {
     event: {

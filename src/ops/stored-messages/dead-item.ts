@@ -56,9 +56,17 @@ export type DeadItem = PartialEventNames & {
 }
 
 export function rowItem(row: RowSummary): DeadItem {
-  const { id, failure = 'no reason stored', created = 0, type } = row
+  const { id, failure = 'no reason stored', created = 0, type, group } = row
   const handler = row.origin === undefined ? 'relay' : 'worker'
-  return { where: 'row', id, handler, reason: failure, since: created, ...omitUndefined({ type }), ...rowNames(row) }
+  return {
+    where: 'row',
+    id,
+    handler,
+    reason: failure,
+    since: created,
+    ...omitUndefined({ type, group }),
+    ...rowNames(row),
+  }
 }
 
 /** Numbers of events by handler, and then by state: `{ 'shop/mail': { dead: 1, parked: 49 } }`. */

@@ -113,7 +113,7 @@ it.each([
 
   const next = await drill.read('operate/forget.md')
   const { words } = await next('forget shop --group')
-  const [, search = '', erase = ''] = /have no group.*?`(search .*?)`.*?`(forget .*?)`/.exec(words) ?? []
+  const [, search = '', erase = ''] = /without a group.*?`(search .*?)`.*?`(forget .*?)`/.exec(words) ?? []
   const [, show = ''] = /every source.*?`(show .*?)`/.exec(words) ?? []
   const lookUp = show.replace('<source>', 'shop').replace('<name>', 'win-back/customer-9')
   const page = await readFile('docs/operate/forget.md', 'utf8')

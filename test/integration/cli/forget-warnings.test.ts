@@ -61,7 +61,7 @@ describe.each([
       ['first --yes', 0, 0],
     ] as const) {
       const ran = await forget(line)
-      expect([ran.code, ran.words.split('scheduled events have no group').length - 1], line).toEqual([code, count])
+      expect([ran.code, ran.words.split('a producer wrote without a group').length - 1], line).toEqual([code, count])
     }
   })
 

@@ -43,6 +43,22 @@ it('`search` names the group or timer of each event that has one, and `show` nam
   expect(found + shown).not.toContain('secret')
 })
 
+it('`list`, `search` and `show` name the group of a timer that has not fired', async () => {
+  const shop = await openShop()
+  const id = await shop.write({ timer: 'unpaid/17', key: 'due-17', group: 'order-17', deliverAt: Date.now() + DAY })
+  const outputs = [
+    await shop.type('list', '--state', 'scheduled'),
+    await shop.type('search'),
+    await shop.type('show', id),
+    await shop.type('show', 'shop', '--timer', 'unpaid/17'),
+  ]
+  for (const out of outputs) {
+    expect(out).toContain('order-17')
+    expect(out).toContain('due-17')
+    expect(out).not.toMatch(/undefined|sequence/)
+  }
+})
+
 describe.each([
   ['a long name', 'x'.repeat(500)],
   ['a CJK name', '注文'.repeat(10)],

@@ -29,6 +29,9 @@ export function TimersScreen() {
             Type: EventLink,
             Source: ({ source }) => source,
             Name: nameOf,
+            ...(data.value?.events.some(({ group }) => group !== undefined) && {
+              Group: ({ group }: EventLine) => group,
+            }),
             Fires: ({ due = 0 }) => (
               <>
                 {formatTime(due)} <Time at={due} />

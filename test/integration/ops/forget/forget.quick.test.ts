@@ -50,7 +50,7 @@ it('the result of `forget` says that the key and the group stay, as they do', as
   for (const dryRun of [true, false])
     expect(await forget(shop.system, group, { ...ANN, dryRun })).toMatchObject({
       notes: [expect.stringMatching(/key, group and timer name stay in its outbox and ledger rows/)],
-      warnings: [expect.stringMatching(/^Timers and scheduled events have no group/)],
+      warnings: [expect.stringMatching(/^--group misses the timers/)],
     })
   expect(shop.search('secret')).toEqual([])
   expect(shop.search('ann@example.com')).not.toEqual([])
