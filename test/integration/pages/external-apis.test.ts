@@ -2,14 +2,14 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { redrive } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
-import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 import { writePage } from './open-page.ts'
-import { failProvider, UNCERTAIN } from './provider-outage.ts'
+import { failProvider, hang, UNCERTAIN } from './provider-outage.ts'
 
 const PAGE = 'docs/guides/external-apis.md'
 
-describe.each(UNCERTAIN)('the payment sample, if each call ends in a %s,', (fault) => {
+describe.each(UNCERTAIN)('the payment sample, if each charge ends in a %s,', (fault) => {
   async function chargeDuring(outageMs: number) {
     const { chargeCard } = await import(join(await writePage(PAGE), 'charge-card.ts'))
     const shop = openWiredShop({ handlers: [chargeCard] })
@@ -108,6 +108,39 @@ it.each([
   expect(provider.charges).toHaveLength(1)
   expect(await shop.listed()).toEqual([])
   expect(shop.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+})
+
+describe('the payment sample, if its lookup fails for five hours', () => {
+  async function chargeAfter(fail: (signal: AbortSignal, shop: WiredShop) => Promise<Response>) {
+    let charges = 0
+    const { chargeCard } = await openWith('charge-card.ts', async (_, { method, signal }) => {
+      if (shop.clock.now() < end) return fail(signal as AbortSignal, shop)
+      if (method === 'POST') charges += 1
+      return Response.json([])
+    })
+    const shop = openWiredShop({ handlers: [chargeCard] })
+    const end = shop.clock.now() + 5 * HOUR
+    await shop.order([1])
+    await shop.run(6 * HOUR)
+    return { charges, dead: await shop.listed() }
+  }
+
+  const answer = (status: number) => async () => new Response('<html>', { status })
+
+  it.each([
+    ['500', answer(500)],
+    ['502', answer(502)],
+    ['503', answer(503)],
+    ['504', answer(504)],
+    ['a network error', () => Promise.reject(new TypeError('fetch failed'))],
+    ['a timeout', hang],
+  ])('with %s, waits and then charges once', async (_, fail) => {
+    expect(await chargeAfter(fail)).toEqual({ charges: 1, dead: [] })
+  })
+
+  it.each([400, 401])('with %i, makes a dead letter, because waiting cannot fix that', async (status) => {
+    expect(await chargeAfter(answer(status))).toEqual({ charges: 0, dead: ['1 dead'] })
+  })
 })
 
 it('the payment sample does not take a bare 422 for a decline', async () => {

@@ -21,12 +21,17 @@ export function failProvider(shop: WiredShop, fault: number | Response | (typeof
     if (fault instanceof Response) return fault.clone()
     if (typeof fault === 'number') return new Response('', { status: fault })
     if (fault === 'network error') throw new TypeError('fetch failed')
-    while (!signal.aborted) {
-      await setImmediate()
-      shop.skip(100)
-    }
-    throw signal.reason
+    return hang(signal, shop)
   })
   onTestFinished(() => void vi.unstubAllGlobals())
   return calls
+}
+
+/** A request that gets no response until its signal aborts. */
+export async function hang(signal: AbortSignal, shop: WiredShop): Promise<never> {
+  while (!signal.aborted) {
+    await setImmediate()
+    shop.skip(100)
+  }
+  throw signal.reason
 }
