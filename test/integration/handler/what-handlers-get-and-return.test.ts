@@ -4,6 +4,7 @@ import { type } from 'arktype'
 import type { Context } from 'aws-lambda'
 import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import winston from 'winston'
 import { z } from 'zod'
 import { systemClock } from '../../../src/base/clock.ts'
 import {
@@ -128,6 +129,12 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
   ])('dead-letters the event at once, because its work never ran, if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
     expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', failure: expect.stringContaining('lastValueFrom') })
+  })
+
+  it("handles the event if it returns winston's logger, whose `error` is a method", async () => {
+    const logger = winston.createLogger({ silent: true })
+    expect(logger.info('sent')).toHaveProperty('error')
+    expect((await consume(optionsOf(() => logger.info('sent')))).row(EVENT, 'h')?.status).toBe('done')
   })
 
   it('causes no warning if it returns an ordinary value', async () => {

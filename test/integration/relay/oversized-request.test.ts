@@ -1,14 +1,17 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { EventBridgeV2Client } from '@aws-sdk/client-eventbridgev2'
 import { SNSClient } from '@aws-sdk/client-sns'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Publisher } from '../../../src/destination/destinations.ts'
+import { createEventBridgePublisher } from '../../../src/destination/publishers/event-bridge-publisher.ts'
 import { createEventBridgeV2Publisher } from '../../../src/destination/publishers/event-bridge-v2-publisher.ts'
 import { createSnsPublisher } from '../../../src/destination/publishers/sns-publisher.ts'
 import { createSqsPublisher } from '../../../src/destination/publishers/sqs-publisher.ts'
+import { withOldErrors } from '../../support/faults/old-sdk-errors.ts'
 import { eventMessage } from '../../unit/destination/publishers/event-message.ts'
 
 const MAX_BYTES = 20_000
@@ -76,4 +79,29 @@ it('a V2 bus rejects an event that gets status 413, and retries one that gets 50
     return outcome?.status
   }
   expect([await statusAfter(413), await statusAfter(503)]).toEqual(['refused', 'failed'])
+})
+
+describe.each<[string, string, (settings: Settings) => Publisher]>([
+  [
+    'SQS',
+    '{"Successful":[{"Id":"0"}]}',
+    (settings) =>
+      createSqsPublisher({
+        client: withOldErrors(new SQSClient({ ...settings, md5: false })),
+        queueUrl: `${settings.endpoint}/111111111111/orders.fifo`,
+      }),
+  ],
+  [
+    'a classic bus',
+    '{"Entries":[{"EventId":"e"}]}',
+    (settings) => createEventBridgePublisher({ client: withOldErrors(new EventBridgeClient(settings)), busName: 'b' }),
+  ],
+])('with the errors of SDK 3.600, %s', (_, success, publisherOf) => {
+  it.each([
+    [413, ['accepted', 'refused', 'accepted']],
+    [502, ['failed', 'failed', 'failed']],
+  ])('turns status %i with plain text into %j', async (status, outcomes) => {
+    const publisher = publisherOf(await openEndpoint(success, { status, body: 'HTTP content length exceeded.' }))
+    expect((await publisher.publish(MESSAGES)).map((outcome) => outcome.status)).toEqual(outcomes)
+  })
 })
