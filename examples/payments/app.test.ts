@@ -159,6 +159,12 @@ async function redriveAfter26Hours(): Promise<void> {
   await redriveAll()
 }
 
+async function recoverAfter26Hours(): Promise<void> {
+  await skipHours(26)
+  assert.equal(deadLetters(), 0)
+  fake.isDown = false
+}
+
 function refundInDashboard(amount: number): void {
   const params = { payment_intent: fake.stripe.intents.at(-1)?.id, amount: String(amount) }
   assert.equal(fake.stripe.handle(REFUND, '', params).status, 200)
@@ -195,10 +201,11 @@ for (const { what, route, handler, start, expected } of [
       await expectTotals(expected)
     })
 
-    test('a 502, an outage, and a redrive 26 hours later', async () => {
+    const waits = route === CREATE || route === CONFIRM
+    test(`a 502, and an outage of 26 hours${waits ? '' : ' with a redrive'}`, async () => {
       succeedBut(route, BAD_GATEWAY, { goDown: true })
       await start()
-      await redriveAfter26Hours()
+      await (waits ? recoverAfter26Hours() : redriveAfter26Hours())
       await expectTotals(expected)
     })
 
@@ -959,11 +966,11 @@ describe('the daily job', () => {
     await expectTotals({ charged: 26_000, receipts: 26, paidOut: 26 * 900 })
   })
 
-  test('takes a payment that was redriven after the job of its day', async () => {
+  test('takes a payment that has finished after the job of its day', async () => {
     succeedBut(CONFIRM, BAD_GATEWAY, { goDown: true })
     await place()
     await runJob()
-    await redriveAfter26Hours()
+    await recoverAfter26Hours()
     await expectTotals(PAID)
     await runJob()
     await expectTotals(PAID_OUT)

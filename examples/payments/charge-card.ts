@@ -1,7 +1,7 @@
 import { on, retryLater } from 'dynamodb-outbox/consumer'
 import Stripe from 'stripe'
 import { outcomeEvent, PaymentCreated, PaymentFailed, PaymentSucceeded } from './events.ts'
-import { createStripe, isSavedCard, STRIPE_RETRIES } from './stripe-client.ts'
+import { createStripe, isSavedCard, readOrWait, STRIPE_RETRIES } from './stripe-client.ts'
 import { changeOrder, readOrder } from './tables.ts'
 
 /**
@@ -19,7 +19,7 @@ export const chargeCard = on(
     if (order.canceled || order.outcome || !paymentId) return
 
     const stripe = await createStripe()
-    let intent: Stripe.PaymentIntent = await stripe.paymentIntents.retrieve(paymentId)
+    let intent: Stripe.PaymentIntent = await readOrWait(stripe.paymentIntents.retrieve(paymentId))
     if (intent.status === 'requires_confirmation') {
       // If the card was removed, an earlier confirm may still be on its way. Canceling makes the failure final.
       const isSaved = await isSavedCard(stripe, order)

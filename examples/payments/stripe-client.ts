@@ -1,3 +1,4 @@
+import { retryLater } from 'dynamodb-outbox/consumer'
 import Stripe from 'stripe'
 import { secret } from './secrets.ts'
 
@@ -14,13 +15,27 @@ export async function createStripe(): Promise<Stripe> {
   })
 }
 
+/**
+ * Awaits a read. If Stripe is down, the event waits, and uses up no attempt. That wait can outlast an idempotency key, so
+ * refunds and payouts do not use this: one that Stripe answered with a 500 can still complete, unseen by their look-up.
+ */
+export async function readOrWait<Result>(read: Promise<Result>): Promise<Result> {
+  try {
+    return await read
+  } catch (error) {
+    const { StripeAPIError, StripeConnectionError, StripeRateLimitError } = Stripe.errors
+    const isOutage = [StripeAPIError, StripeConnectionError, StripeRateLimitError].some((kind) => error instanceof kind)
+    throw isOutage ? retryLater({ reason: 'Stripe is unavailable' }) : error
+  }
+}
+
 /** False if the card is unknown, was removed, or belongs to another customer. */
 export async function isSavedCard(
   stripe: Stripe,
   { card, customer }: { card: string; customer: string },
 ): Promise<boolean> {
   try {
-    const method = await stripe.paymentMethods.retrieve(card)
+    const method = await readOrWait(stripe.paymentMethods.retrieve(card))
     return method.type === 'card' && method.customer === customer
   } catch (error) {
     if (error instanceof Stripe.errors.StripeError && error.code === 'resource_missing') return false

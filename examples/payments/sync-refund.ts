@@ -1,7 +1,7 @@
 import { on, permanentError } from 'dynamodb-outbox/consumer'
 import { RefundChanged, RefundFailed } from './events.ts'
 import { hasFailed, REFUND_FAILED } from './refund-payment.ts'
-import { createStripe, STRIPE_RETRIES } from './stripe-client.ts'
+import { createStripe, readOrWait, STRIPE_RETRIES } from './stripe-client.ts'
 import { changeOrder, findOrder } from './tables.ts'
 
 /** Copies a refund's current status to its order. The event's `group` keeps an older fetch from overwriting a newer one. */
@@ -10,11 +10,11 @@ export const syncRefund = on(
   'sync-refund',
   async ({ data }, ctx) => {
     const stripe = await createStripe()
-    const refund = await stripe.refunds.retrieve(data.id)
+    const refund = await readOrWait(stripe.refunds.retrieve(data.id))
     const { id, status, payment_intent: paymentId } = refund
     if (typeof paymentId !== 'string') return
     // Take the order's id from the payment, because a refund from Stripe's Dashboard does not have it.
-    const { orderId } = (await stripe.paymentIntents.retrieve(paymentId)).metadata
+    const { orderId } = (await readOrWait(stripe.paymentIntents.retrieve(paymentId))).metadata
     const order = orderId ? await findOrder(orderId) : undefined
     if (!order) return // this app did not make the payment
     // The key reports a failure once, also in a replay, which has `eventsAgain`.
