@@ -29,7 +29,8 @@ export const RETRYABLE = {
    * content, use another key only for a new request. A retry whose data has changed, for example after a deployment,
    * was already committed, and another key would apply it twice. If an event's `sequence` number is taken, read your
    * data first, because this may be a retry. If only some events of the call are duplicates, use one `transact` for each
-   * independent item, and keep the keys. `onExisting: 'commit'` would apply all your writes again.
+   * independent item, and keep the keys. `onExisting: 'commit'` would apply all your writes again. In a handler, a new
+   * event cannot have the key of the handled event: give it a `timer` instead.
    */
   EVENT_CONFLICT: false,
   /**
