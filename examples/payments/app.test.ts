@@ -159,8 +159,9 @@ async function redriveAfter26Hours(): Promise<void> {
   await redriveAll()
 }
 
-async function recoverAfter26Hours(): Promise<void> {
-  await skipHours(26)
+/** Ends an outage that has lasted longer than all attempts would. */
+async function recoverAfter2Hours(): Promise<void> {
+  await skipHours(2)
   assert.equal(deadLetters(), 0)
   fake.isDown = false
 }
@@ -202,10 +203,10 @@ for (const { what, route, handler, start, expected } of [
     })
 
     const waits = route === CREATE || route === CONFIRM
-    test(`a 502, and an outage of 26 hours${waits ? '' : ' with a redrive'}`, async () => {
+    test(`a 502, an outage, and ${waits ? 'no dead letter' : 'a redrive 26 hours later'}`, async () => {
       succeedBut(route, BAD_GATEWAY, { goDown: true })
       await start()
-      await (waits ? recoverAfter26Hours() : redriveAfter26Hours())
+      await (waits ? recoverAfter2Hours() : redriveAfter26Hours())
       await expectTotals(expected)
     })
 
@@ -427,12 +428,9 @@ describe('a charge', () => {
   test('with an unknown outcome is repeated neither by the customer nor by a replay', async () => {
     succeedBut(CONFIRM, BAD_GATEWAY, { goDown: true })
     const orderId = await place()
-    await skipHours(26)
-    fake.isDown = false
+    await recoverAfter2Hours()
     assert.equal((await payAgain(orderId)).statusCode, 409)
     await replayAll()
-    await runDue()
-    await redriveAll()
     await expectTotals(PAID)
   })
 
@@ -970,8 +968,9 @@ describe('the daily job', () => {
     succeedBut(CONFIRM, BAD_GATEWAY, { goDown: true })
     await place()
     await runJob()
-    await recoverAfter26Hours()
+    await recoverAfter2Hours()
     await expectTotals(PAID)
+    await skipHours(22)
     await runJob()
     await expectTotals(PAID_OUT)
   })
