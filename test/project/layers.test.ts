@@ -38,7 +38,9 @@ const LAYERS = [
  * `src/ops`.
  */
 const OPS =
-  'store wiring stored-messages find pause show dead-letters replay forget verify status doctor map local'.split(' ')
+  'store wiring resend stored-messages find pause show dead-letters replay forget verify status doctor map local'.split(
+    ' ',
+  )
 
 /** For each folder, the folders that it must not import even though the layer order would allow it. */
 const APART: Readonly<Record<string, readonly string[]>> = {

@@ -4,8 +4,8 @@ import type { ReplayOptions } from '../../ops/replay/replay.ts'
 import type { ReplayObserver } from '../../ops/replay/send-all.ts'
 import { readRelatedReplays } from '../../ops/replay/unfinished.ts'
 import { expiredEventsText, HORIZON_SLACK_MS, readHorizon } from '../../ops/replay/warnings/dynamo-horizon.ts'
-import { type FormerName, findRenames } from '../../ops/replay/warnings/former-names.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
+import { type Rename, renamesSince } from '../../ops/wiring/renames.ts'
 import type { WiredConsumer } from '../../ops/wiring/wiring.ts'
 import type { Io } from '../io.ts'
 import { type Block, printToStderr } from '../report.ts'
@@ -42,7 +42,7 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
   const onStart = async (consumer: WiredConsumer): Promise<void> => {
     if (emptyPeriod) return say(emptyPeriod)
 
-    // With `--missing`, a rename is among the library's warnings.
+    // `--missing` keeps the events that a former name has handled.
     if (!missing) say(findRenames(consumer, request).map((rename) => renameNotice(rename, request)))
     if (events !== undefined) return
 
@@ -75,7 +75,14 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
   }
 }
 
-function renameNotice({ name, former }: FormerName, { events }: ReplayOptions): string {
+/** The ledger no longer has the events from before its retention, so an older rename makes no difference. */
+function findRenames(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly Rename[] {
+  const keepMs = (consumer.lastRun?.keepSeconds ?? 0) * 1000
+  const since = Math.max(from, consumer.ledger.clock.now() - keepMs)
+  return [...new Set(handlers)].flatMap((name) => renamesSince(consumer, name, since))
+}
+
+function renameNotice({ name, other: former }: Rename, { events }: ReplayOptions): string {
   const cure = events === undefined ? 'set --from to the end of that deployment' : 'take them off the list'
   return `! ${name} may be the new name of ${former}. Events that ${former} has handled count as new, so a replay repeats their calls with new idempotency keys, and writes their follow-up events again. If that does harm, ${cure}.`
 }

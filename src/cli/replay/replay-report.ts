@@ -3,10 +3,11 @@ import { isSmallTable } from '../../ops/find/search.ts'
 import { formatTime, pluralize, scanText } from '../../ops/format.ts'
 import { isRefusal } from '../../ops/replay/check-replayable.ts'
 import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
+import { isKept } from '../../ops/replay/replay-summary.ts'
 import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { addYes, type Block, finalReport, notChecked, verbatim } from '../report.ts'
-import { describeNotSent, describePlanned, nameOfReason } from './render-replayed.ts'
+import { describeNotSent, describePlanned, KEPT, nameOfReason } from './render-replayed.ts'
 
 type Run = {
   readonly request: ReplayOptions
@@ -144,6 +145,9 @@ function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary, { missing 
       ([name, events]) => `${name} does not get ${pluralize(events, 'discarded event')}.`,
     ),
     !missing && (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
+    Object.entries(leftBecause).map(
+      ([why, events]) => isKept(why) && `Kept ${pluralize(events, 'event')}: ${KEPT[why]}.`,
+    ),
     leftBecause.expired &&
       'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',

@@ -1,12 +1,12 @@
 import { roundFrom } from '../../event/hashed-id.ts'
 import { isActive, isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { anyOf } from '../one-or-many.ts'
+import { type HandlerRow, readHandlers } from '../store/read-handlers.ts'
 import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
-import type { NotSent } from './replay-summary.ts'
-import { type HandlerRow, readHandlers } from './selection/read-handlers.ts'
+import { isKept, type KeptReason, type NotSent } from './replay-summary.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
 
 /*
@@ -18,7 +18,7 @@ import type { ReplayOptions } from './selection/replay-options.ts'
  *   3. The event was erased with `forget`.                                forgotten
  *   4. It was discarded.                                                  discarded, or send with `withDiscarded`
  *   5. It is a dead letter, or is parked behind one.                      dead
- *   6. With `missing`: every other event.                                 finished, too-old
+ *   6. With `missing`: every other event.                                 finished, too-old, or why it is kept
  *   7. The handler is still working on it.                                retrying, with one exception (see below)
  *   8. The handler has started the replay, and so has finished it.        replayed
  *   9. Otherwise.                                                         send
@@ -47,6 +47,8 @@ type ChooseOptions = {
 type Facts = {
   /** The handlers that `chooseMissing` has picked. Undefined without `missing`. */
   readonly missing: readonly string[] | undefined
+  /** Why `chooseMissing` has kept the event, if it has. */
+  readonly kept: KeptReason | undefined
   readonly withDiscarded: boolean | undefined
   /** This replay's round as the ledger stores it. Undefined if it is not chosen yet, so no handler has started it. */
   readonly replayRound: number | undefined
@@ -70,10 +72,12 @@ export function chooseNamed(
     if (!anyOf(options.type, (selected) => selected === type)) return passOverAll(handlers, 'not-selected')
 
     const rows = await readHandlers(consumer.ledger, subscribed, event)
-    const missing = (await chooseMissing?.(event))?.subscribers.map(({ name }) => name)
+    const choice = await chooseMissing?.(event)
+    const missing = choice?.subscribers.map(({ name }) => name)
+    const kept = isKept(choice?.because) ? choice.because : undefined
     // For an event with a hashed id, the ledger adds the event's creation time to `NAMED_ROUND`.
     const storedNamedRound = roundFrom(eventIn(event.body)?.life, NAMED_ROUND)
-    const facts: Facts = { missing, withDiscarded, replayRound: again ? round : storedNamedRound }
+    const facts: Facts = { missing, kept, withDiscarded, replayRound: again ? round : storedNamedRound }
 
     const subscribers: HandlerChoice['subscribers'][number][] = []
     const passedOver: { readonly name: string; readonly because: NotSent }[] = []
@@ -94,13 +98,13 @@ export function chooseNamed(
  * Rules 2 to 9. `own` is the handler's own ledger row. `row` is the same, but falls back to the consumer's row for a
  * message that reached no handler. An erasure, discard or dead letter in that row applies to all handlers.
  */
-function decide(handler: HandlerRow, { missing, withDiscarded, replayRound }: Facts): 'send' | NotSent {
+function decide(handler: HandlerRow, { missing, kept, withDiscarded, replayRound }: Facts): 'send' | NotSent {
   const { name, own, row } = handler
   if (missing?.includes(name)) return 'send'
   if (stateOf(row) === 'forgotten') return 'forgotten'
   if (stateOf(row) === 'discarded') return withDiscarded ? 'send' : 'discarded'
   if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
-  if (missing !== undefined) return isDone(own) ? 'finished' : 'too-old'
+  if (missing !== undefined) return isDone(own) ? 'finished' : (kept ?? 'too-old')
 
   const hasStarted = replayRound !== undefined && hasReached(handler, replayRound)
   if (isActive(own)) {

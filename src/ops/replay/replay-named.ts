@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../base/members.ts'
+import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
 import type { EventRef } from '../find/find-event.ts'
 import { findRows, type RowLocation } from '../find/find-rows.ts'
@@ -10,11 +11,12 @@ import { undefinedIfEmpty } from '../unchecked.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
 import { type ChosenDelivery, chooseNamed } from './choose-named.ts'
 import { beginReplay, endReplay, listReplays, type ReplayRecord } from './dynamo-replay-record.ts'
-import { chooseMissing } from './find-missing.ts'
+import { chooseMissing, type MissingCheck } from './find-missing.ts'
 import { namedWarnings, type PlannedDelivery, rowKeyHash } from './named-warnings.ts'
 import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
 import { readEventList } from './selection/event-list.ts'
 import { checkpointKey, type ReplayOptions } from './selection/replay-options.ts'
+import { fitsReplay } from './selection/select-row.ts'
 import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
@@ -114,7 +116,7 @@ async function planReplay(replay: NamedReplay): Promise<Plan> {
   const dryOptions = options.dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
   const summary = await sendAll(system, dryOptions, { ...target, choose, walk: walkOver(replay) })
 
-  const doubts = missingCheck?.doubts()
+  const doubts = missingCheck?.doubts(observer?.maxGroups)
   const warnings = [
     ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
     ...(summary.warnings ?? []),
@@ -160,14 +162,18 @@ async function sendRecorded(replay: NamedReplay, record: ReplayRecord): Promise<
 }
 
 /** With `missing`, prepares to find the handlers that have not finished an event. Each pass needs its own check. */
-async function startMissingCheck({ system, options, target }: NamedReplay): Promise<MissingCheck | undefined> {
-  const { consumer, unchecked } = target
+async function startMissingCheck({ system, options, target, keys }: NamedReplay): Promise<MissingCheck | undefined> {
+  const { consumer, relays, unchecked } = target
   if (consumer === undefined || !options.missing) return undefined
-  // `from` turns off the warning about older rows that have expired, which does not apply to named events.
-  return chooseMissing(system, consumer, { ...options, from: system.clock.now() }, unchecked)
-}
 
-type MissingCheck = Awaited<ReturnType<typeof chooseMissing>>
+  const named = new Set(keys.map(keyText))
+  const covers = (image: RowImage): boolean => {
+    const key = keyOf(image)
+    return key !== undefined && named.has(keyText(key)) && fitsReplay(image, options)
+  }
+  // `from` turns off the warning about older rows that have expired, which does not apply to named events.
+  return chooseMissing(system, { ...options, from: system.clock.now() }, { consumer, relays, unchecked, covers })
+}
 
 function walkOver({ keys }: NamedReplay): NonNullable<SendContext['walk']> {
   return (system, options, walk) => walkNamed(system, options, walk, keys)

@@ -61,8 +61,11 @@ export function eventIn(body = ''): Event | undefined {
   return content.ok ? content.event : undefined
 }
 
+/** What tells which event an outbox row contains. The row of an erased event has no `body`. */
+export type RowContent = { readonly id: string; readonly type?: string | undefined; readonly body?: string | undefined }
+
 /** Returns the id and type of a row's event as a consumer sees them. */
-export function identityOf(row: PendingRow): { readonly id: string; readonly type: string } {
+export function identityOf(row: RowContent): { readonly id: string; readonly type: string } {
   const event = eventIn(row.body)
   return event === undefined ? { id: row.id, type: row.type ?? '' } : { id: uniqueId(event), type: event.type }
 }

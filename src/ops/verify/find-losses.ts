@@ -7,7 +7,6 @@ import { addNote, addUnchecked, MAX_EVENTS } from './findings.ts'
 import type { OrderWatch } from './overtaken-groups.ts'
 import { continuePass, type PassCallbacks, type VerifyPass } from './pass.ts'
 import { eventOf, hasExpired, totalOf } from './recorded-losses.ts'
-import { repairTargetsOf } from './repair-targets.ts'
 
 /*
  * Which lost events does one `verify` call report? Those that its own scan finds, and those that the verifier has
@@ -29,7 +28,7 @@ export type VerifyCall = {
 type Observers = {
   readonly onLosses?: PassCallbacks['onLosses'] | undefined
   readonly onRows?: PassCallbacks['onRows'] | undefined
-  /** Is told about each scanned row, and about each event that a repair would resend. */
+  /** Is told about each scanned row. */
   readonly order?: OrderWatch
 }
 
@@ -49,7 +48,6 @@ export async function findLosses(call: VerifyCall, observers: Observers): Promis
   const onLosses = (losses: readonly Loss[]): unknown => {
     earlier?.note(losses)
     addKeys(call, losses)
-    if (order !== undefined) noteResent(check, order, losses)
     return observers.onLosses?.(losses)
   }
   const onRows = (images: readonly RowImage[]): unknown => {
@@ -77,13 +75,6 @@ function addKeys({ pass, onListed }: VerifyCall, losses: readonly Loss[]): void 
 
     onListed?.(loss)
     if (key !== undefined && key !== found.id) events[at] = { ...found, key }
-  }
-}
-
-function noteResent(check: VerifyContext, order: OrderWatch, losses: readonly Loss[]): void {
-  for (const loss of losses) {
-    const { handlers, isSent } = repairTargetsOf(check, loss)
-    if (isSent) order.noteLate(loss, handlers)
   }
 }
 

@@ -1,38 +1,68 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { consumerPart } from '../system.ts'
-import { historyOf } from './version-history.ts'
+import { isRival } from '../../ledger/manifests/rivals.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
+import { handlersOf, typesOfHandler } from './handler-names.ts'
+import { historyOf, nextHandlers } from './version-history.ts'
+import type { WiredConsumer } from './wiring.ts'
+
+/*
+ * Which names may belong to one handler? `isRival` guesses that from the consumer's manifests. The guess is made for each
+ * event type, because handlers of several types can share a name.
+ */
 
 /** Two names that may belong to one handler. `other` has received an event that `name` has not finished. */
 export type Rename = { readonly name: string; readonly other: string }
 
-/**
- * Pairs each of `names` with those of `others` that may be the same handler. Renames are not recorded, so any two
- * handlers of an event type count if no consumer version has had both. But if the consumer itself was renamed, a handler
- * that has kept its own name is paired only with itself.
- */
+/** Pairs each of `names` with those of `others` that may be the same handler. */
 export function possibleRenames(
-  consumer: { readonly manifests: readonly Manifest[] },
+  consumer: { readonly manifests: readonly Manifest[] | undefined; readonly nextVersion?: Manifest | undefined },
   type: string,
   names: readonly string[],
   others: readonly string[],
 ): readonly Rename[] {
-  const { handlers } = historyOf(consumer).ofType(type)
+  const { handlers } = historyOf({ manifests: consumer.manifests ?? [] }).ofType(type)
+  const takerOf = (name: string) => handlers.find((one) => one.name === name) ?? { name, beside: new Set([name]) }
+  // A handler that was just deployed is in no manifest yet.
+  const takers = [...handlers, ...nextHandlers(consumer, type).map(takerOf)]
 
-  /** Whether the handler `one` also exists under the consumer name of `other`. */
-  const hasTwin = (one: string, other: string): boolean => {
-    const twin = `${consumerPart(other)}/${ownPart(one)}`
-    return twin !== one && handlers.some(({ name }) => name === twin)
-  }
-  const mayBeOne = ({ name, other }: Rename): boolean =>
-    ownPart(name) === ownPart(other) || !(hasTwin(name, other) || hasTwin(other, name))
-
-  return handlers
-    .filter(({ name }) => names.includes(name))
-    .flatMap(({ name, beside }) => others.filter((other) => !beside.has(other)).map((other) => ({ name, other })))
-    .filter(mayBeOne)
+  return names
+    .filter((name) => !isConsumerWide(name))
+    .flatMap((name) =>
+      others.filter((other) => isRival(takers, takerOf(name), other)).map((other) => ({ name, other })),
+    )
 }
 
-const ownPart = (name: string): string => name.slice(name.indexOf('/') + 1)
+/**
+ * Returns the names under which a handler may have taken a type before. `until` is the latest time at which `other` may
+ * have run, in epoch milliseconds. A name that is deployed beside the handler does not count, even in a namesake.
+ */
+export function formerNames(
+  consumer: WiredConsumer,
+  name: string,
+  type: string,
+): readonly (Rename & { readonly until: number })[] {
+  const takesItNow = (home: WiredConsumer, other: string): boolean =>
+    handlersOf(home).includes(other) && (typesOfHandler(home, other)?.includes(type) ?? true)
+  // A handler that is not known to be deployed may have replaced any of those that are.
+  const homes = handlersOf(consumer).includes(name) ? [consumer, ...(consumer.namesakes ?? [])] : []
+
+  const { handlers } = historyOf({ manifests: consumer.manifests ?? [] }).ofType(type)
+  return handlers
+    .filter((one) => !homes.some((home) => takesItNow(home, one.name)))
+    .flatMap((one) =>
+      possibleRenames(consumer, type, [name], [one.name]).map((pair) => ({ ...pair, until: one.until })),
+    )
+}
+
+/** Returns each former name that may have run since `time`, for any type of the handler, once. */
+export function renamesSince(consumer: WiredConsumer, name: string, time: number): readonly Rename[] {
+  if (!handlersOf(consumer).includes(name)) return []
+
+  const everTaken = (consumer.manifests ?? []).flatMap(({ handlers }) => handlers.flatMap(({ types }) => types))
+  const types = new Set(typesOfHandler(consumer, name) ?? everTaken)
+  const recent = [...types].flatMap((type) => formerNames(consumer, name, type)).filter(({ until }) => until > time)
+  return Array.from(new Set(recent.map(({ other }) => other)), (other) => ({ name, other }))
+}
 
 /**
  * Returns the names that count as renamed. If they outnumber the other names, at least one is a new handler. Nothing

@@ -47,6 +47,11 @@ export function historyOf({ manifests }: { readonly manifests: readonly Manifest
   return history
 }
 
+/** When the consumer first recorded its list of handlers in the ledger. Infinity if it never has. */
+export function knownSince({ manifests = [] }: { readonly manifests: readonly Manifest[] | undefined }): number {
+  return Math.min(...manifests.map(({ firstSeen }) => firstSeen))
+}
+
 /**
  * The shortest ledger retention, in milliseconds, of the versions that can have received an event since `time`.
  * Infinity if no version is known.

@@ -41,7 +41,7 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
   expect(found.words).toContain('may only be late')
   expect(JSON.parse((await type('--json')).out)).toMatchObject({ ok: false, checked: 2, events: [{ id }] })
 
-  const plan = await type('--repair')
+  const plan = await type('--repair', '--out-of-order')
   expect(plan.words).toMatch(/^Looked up .* 1 delivery would be sent again\. .* Add --yes to do it\. $/)
   expect(plan.words).toMatch(
     /overwrite a newer state, or set a timer .* suits only handlers that keep the latest state/,
@@ -53,9 +53,9 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
   expect(plan.words).toMatch(/System: .* Region: eu-central-1. shop\/pay: 1 unaccounted/)
   await run()
   expect(runs).toEqual(['pay 2'])
-  const sent = await type('--repair', '--yes')
+  const sent = await type('--repair', '--out-of-order', '--yes')
   expect(sent).toMatchObject({
-    code: 1,
+    code: 0,
     out: expect.stringMatching(/^1 delivery sent.*\n {2}dynamodb-outbox verify [^\n]*\n$/s),
   })
   expect(sent.out).not.toContain('unaccounted')
@@ -66,7 +66,7 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
 
 it('`verify --repair` says when its replay needs --force, and that command then restores the order', async () => {
   const { type, run, runs, where } = await open()
-  const { out, words } = await type('--repair', '--yes')
+  const { out, words } = await type('--repair', '--out-of-order', '--yes')
   expect(words).toContain('Unless they are `replayable`, it also needs --force')
   await run()
 

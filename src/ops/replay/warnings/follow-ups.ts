@@ -1,9 +1,9 @@
 import type { LedgerRow } from '../../../ledger/format/ledger-row.ts'
 import { isDeclined, wasHandled } from '../../../ledger/format/state.ts'
 import { pluralize, shellQuote } from '../../format.ts'
+import type { HandlerRow } from '../../store/read-handlers.ts'
 import { lastManifestWith } from '../../wiring/handler-names.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'
-import type { HandlerRow } from '../selection/read-handlers.ts'
 
 /*
  * A replay skips follow-up events unless `withEvents` is set, so each choice is wrong for some events. A handler with

@@ -26,5 +26,5 @@ export function wasSentElsewhere(row: DeliveredRow, { region, all }: Relays, { q
 
 export function otherRegionWarning(events: number, isNamed: boolean): string {
   const how = isNamed ? 'replay them in that Region' : "select this Region's events with --source or --group"
-  return `This replay includes ${pluralize(events, 'event')} that another Region has sent. Each Region has its own ledger, so an event that was handled there runs again here, even with --missing. To leave such events out, ${how}.`
+  return `This replay includes ${pluralize(events, 'event')} that another Region has sent. Each Region has its own ledger, so an event that was handled there runs again here. To leave such events out, ${how}.`
 }

@@ -271,7 +271,7 @@ describe('a replay to a renamed handler', () => {
       expect(said).toMatch(/new idempotency keys[^!]*, (set --from to the end|take them off the list)/)
       expect(said.includes('take them off')).toBe(!line.includes('--source'))
     }
-    expect((await type(`${LINE} --missing --scan`)).said.match(RENAMED)).toHaveLength(1)
+    expect((await type(`${LINE} --missing --scan`)).said).toMatch(/shop\/pay has already handled 3 events/)
 
     expect((await type(`${LINE} --from 1h --yes`)).said).not.toMatch(RENAMED)
     await run()

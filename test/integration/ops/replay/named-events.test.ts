@@ -600,7 +600,7 @@ describe('a named replay warns', () => {
     shop.skip(2 * HOUR)
     shop.deploy({ names: ['pay'] })
     await shop.order([2])
-    expect(await warningsOf(shop, [1], { missing: true })).toContain('c/old has already handled 1 of these events')
+    expect(await warningsOf(shop, [1], { missing: true })).toContain('c/old has already handled 1 event')
   })
 
   it('of no bus or topic', async () => {

@@ -147,7 +147,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
     await world.deliver({ key: '2', group: 'g' })
     ids.push(await world.lose({ key: '3', group: 'g' }))
     const events = ids.map((id) => ({ id }))
-    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({ events, repaired: 2 })
+    expect(await world.check({ afterSeconds: 0, repair: ANN, outOfOrder: true })).toMatchObject({ events, repaired: 2 })
     await world.run(MINUTE)
     expect(await world.check({ afterSeconds: 0 })).toMatchObject({ ok: true, waiting: 2 })
   })

@@ -7,13 +7,13 @@ import { redrive, replay, type VerifyResult } from '../../../../src/ops/index.ts
 import { MINUTE } from '../../../support/durations.ts'
 import { ANN, createRecorder, startLossySystem, startSystemWithVerifier } from '../../../support/setups/lossy-system.ts'
 
-const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true }
+const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true, outOfOrder: true }
 
 const printed = (result: VerifyResult): string =>
   render(describeVerified(result, { action: 'repair', afterSeconds: 0, flags: {} }), { width: 999, systemFlags: '' })
 
 it.for(['is queued', 'is not sent yet', 'is lost too'])(
-  '`verify --repair` warns that a resent event will arrive out of order if the next event of its group %s',
+  '`verify --repair --out-of-order` warns that a resent event will arrive out of order if the next event of its group %s',
   async (state) => {
     const world = await startSystemWithVerifier()
     await world.deliver({ key: '1', group: 'g' })

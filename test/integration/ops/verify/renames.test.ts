@@ -51,7 +51,7 @@ it('`verify` and `replay` warn of a second run if either of two handlers may be 
     notes: [note('pay', 'charge'), note('pay', 'index')],
   })
   const { warnings } = await replay(shop.system, MISSING)
-  expect(warnings).toContain('c/pay has already handled 1 of these events.')
+  expect(warnings).toContain('c/pay has already handled 1 event, and may be another name of c/charge.')
 })
 
 it('`verify` advises against a repair if an event failed under one name, and was handled under the other', async () => {
@@ -75,5 +75,7 @@ it('`verify` and `replay` notice a rename although a handler of another type kee
     await shop.run(MINUTE)
   }
   expect((await check(shop)).skipped).toEqual({})
-  expect((await replay(shop.system, MISSING)).warnings).toContain('c/pay has already handled 1 of these events.')
+  expect((await replay(shop.system, MISSING)).warnings).toContain(
+    'c/pay has already handled 1 event, and may be another name of c/charge.',
+  )
 })

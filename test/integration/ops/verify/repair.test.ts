@@ -104,7 +104,8 @@ describe('`verify --repair`', () => {
     expect(await world.check()).toMatchObject({ unaccounted: 3, overtaken })
     expect(world.queue.depth().visible).toBe(0)
     runs.length = 0
-    const twice = await Promise.all([world.check({ repair: ANN }), world.check({ repair: ANN })])
+    const repair = () => world.check({ repair: ANN, outOfOrder: true })
+    const twice = await Promise.all([repair(), repair()])
     expect(twice).toMatchObject([{ ok: false, repaired: 3 }, { repaired: 3 }])
     await world.run(MINUTE)
     expect(runs.filter((run) => run !== 'charge h2')).toEqual(['charge 1', 'charge 2'])
@@ -188,7 +189,7 @@ describe('`verify --repair`', () => {
       world.skip(LATER)
       let requests = 0
       const send = async (command: { readonly input: { readonly Entries: { readonly Id: string }[] } }) =>
-        ++requests === 1
+        'Entries' in command.input && ++requests === 1
           ? { Failed: command.input.Entries.map(({ Id }) => ({ Id, Code, SenderFault })) }
           : world.system.sqs.send(command as never)
       const repairing = world.check({ repair: ANN }, { ...world.system, sqs: { send } as unknown as SQSClient })
@@ -319,7 +320,7 @@ it('`verify` stops reporting a resent event as lost once it waits behind a dead 
   world.queue.purge()
   await world.deliver({ key: '2', group: 'g' })
   world.skip(4 * HOUR + LATER)
-  expect(await world.check({ repair: ANN })).toMatchObject({ repaired: 1 })
+  expect(await world.check({ repair: ANN, outOfOrder: true })).toMatchObject({ repaired: 1 })
   await world.run(LATER)
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })

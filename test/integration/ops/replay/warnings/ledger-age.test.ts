@@ -1,6 +1,6 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
-import { type ReplayOptions, replay } from '../../../../../src/ops/index.ts'
+import { type ReplayOptions, replay, verify } from '../../../../../src/ops/index.ts'
 import { DAY, HOUR } from '../../../../support/durations.ts'
 import { asks, refused, type WireFault } from '../../../../support/faults/wire.ts'
 import { passDays, sweep } from '../../../../support/setups/aging-shop.ts'
@@ -9,8 +9,8 @@ import { ANN, openWiredShop } from '../../../../support/setups/wired-shop.ts'
 const describesLedger = asks('DescribeTable', 'ledger-c')
 
 /** Two events are missing. They were sent a day before the consumer's first run on its ledger. */
-async function openShop() {
-  const shop = openWiredShop()
+async function openShop(replayable = true) {
+  const shop = openWiredShop({ handler: { replayable } })
   shop.fix()
   for (const key of ['a', 'b']) await shop.write({ key })
   await sweep(shop, {})
@@ -35,7 +35,7 @@ async function openShop() {
 }
 
 it.each([true, false])(
-  'warns of events that are older than the ledger, and still selects them: dryRun %s',
+  'warns of events that are older than the ledger, and sends them to a replayable handler: dryRun %s',
   async (dryRun) => {
     const { shop, start, createdAfter } = await openShop()
     shop.operator.always(describesLedger, createdAfter(HOUR))
@@ -44,6 +44,20 @@ it.each([true, false])(
     expect(shop.operator.requests.filter(describesLedger)).toHaveLength(1)
   },
 )
+
+it.each([
+  ['is younger', 'is younger than 2 events'],
+  ['cannot be described', 'needs dynamodb:DescribeTable'],
+])('sends them to another handler only with `force` if the ledger %s', async (state, warning) => {
+  const { shop, start, createdAfter } = await openShop(false)
+  shop.operator.always(describesLedger, state === 'is younger' ? createdAfter(HOUR) : refused('AccessDeniedException'))
+  const warnings = [expect.stringContaining(warning)]
+  expect(await start({ dryRun: false })).toMatchObject({ replayed: 0, leftBecause: { 'may-repeat': 2 }, warnings })
+  const repair = { afterSeconds: 0, repair: ANN, onEstimate: () => true }
+  expect(await verify(shop.system, repair)).toMatchObject({ repaired: 0, unrepaired: { 'may-repeat': 2 }, warnings })
+  expect(shop.queue.depth().visible).toBe(0)
+  expect(await start({ dryRun: false, force: true })).toMatchObject({ replayed: 2, warnings })
+})
 
 it('warns of a named event too', async () => {
   const { shop, createdAfter } = await openShop()

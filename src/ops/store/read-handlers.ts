@@ -1,10 +1,10 @@
-import { sourceQualifiedId } from '../../../event/event.ts'
-import type { LedgerTable } from '../../../ledger/format/items.ts'
-import type { LedgerRow } from '../../../ledger/format/ledger-row.ts'
-import { stateOf, wasHandled } from '../../../ledger/format/state.ts'
-import { readRows } from '../../../ledger/store/dynamo-reads.ts'
-import type { PendingRow } from '../../../table/read-row.ts'
-import { eventIn, identityOf } from '../../store/row-event.ts'
+import { sourceQualifiedId } from '../../event/event.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
+import type { PendingRow } from '../../table/read-row.ts'
+import { eventIn, identityOf, type RowContent } from './row-event.ts'
 
 /** The ledger row of one event for one handler. */
 export type HandlerRow = {
@@ -23,7 +23,17 @@ export async function readHandlers(
   handlers: readonly string[],
   row: PendingRow,
 ): Promise<readonly HandlerRow[]> {
-  const names = [...new Set([...handlers, ...handlers.map(consumerWideName)])]
+  const rows = await readOwnRows(ledger, [...new Set([...handlers, ...handlers.map(consumerWideName)])], row)
+  const rowOf = (name: string): LedgerRow | undefined => rows.find((one) => one.name === name)
+  return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(consumerWideName(name)) }))
+}
+
+/** Reads the ledger rows that these names have for an event. Rejects with the errors of the AWS SDK. */
+export async function readOwnRows(
+  ledger: LedgerTable,
+  names: readonly string[],
+  row: RowContent,
+): Promise<readonly LedgerRow[]> {
   const read = async (id: string): Promise<readonly LedgerRow[]> => {
     const keys = names.map((name) => ({ id, name }))
     const stored = await readRows(ledger, keys)
@@ -35,11 +45,7 @@ export async function readHandlers(
   // If an event from another source already uses the same id, the ledger stores this event under an id that includes
   // its source.
   const own = found.filter((one) => event === undefined || (one.event ?? event).source === event.source)
-  const rows =
-    event === undefined || own.length === found.length ? own : [...own, ...(await read(sourceQualifiedId(event)))]
-
-  const rowOf = (name: string): LedgerRow | undefined => rows.find((one) => one.name === name)
-  return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(consumerWideName(name)) }))
+  return event === undefined || own.length === found.length ? own : [...own, ...(await read(sourceQualifiedId(event)))]
 }
 
 /**

@@ -1,0 +1,42 @@
+import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
+import { readDepthWithDelayed } from '../store/sqs-queues.ts'
+import type { CheckedSystem } from '../system.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
+
+/*
+ * SQS cannot look up a message, so a lost event and a queued one look the same in the ledger. But an event cannot be
+ * queued if it was sent before the queue's oldest message. The first rule that applies decides what may be queued.
+ *
+ *   1. The queue is empty.                                   only what is sent from now on
+ *   2. The age of its oldest message is known.               what is that young, plus five minutes
+ *   3. Reading that age has failed, or a handler is paused.  everything
+ *   4. Otherwise, as on an emulator.                         the last five minutes, and what a handler has begun
+ */
+
+export type QueueContents = {
+  /** An event may be queued if it was sent or tried after this time, in epoch milliseconds. */
+  readonly since: number
+  /** True if an event that a handler has begun may be queued, however old it is. */
+  readonly mayHaveRetries: boolean
+}
+
+/** CloudWatch reports the age of a queue's oldest message a few minutes late. */
+const METRIC_LAG_MS = 5 * 60_000
+
+const EVERYTHING: QueueContents = { since: Number.NEGATIVE_INFINITY, mayHaveRetries: true }
+
+/** Call it before the command sends anything to the queue. Rejects if the ledger cannot be read. */
+export async function readQueueContents(system: CheckedSystem, consumer: WiredConsumer): Promise<QueueContents> {
+  const { queueUrl, ledger } = consumer
+  const now = system.clock.now()
+  const { visible, inFlight, delayed, unread } = await readDepthWithDelayed(system.sqs, queueUrl)
+  if (visible + inFlight + delayed === 0 && unread === undefined) return { since: now, mayHaveRetries: false }
+
+  const ageMs = await system.readOldestMessage?.(queueUrl).catch(() => 'unread' as const)
+  if (ageMs === 'unread') return EVERYTHING
+  if (ageMs !== undefined) return { since: now - ageMs - METRIC_LAG_MS, mayHaveRetries: false }
+
+  const since = now - METRIC_LAG_MS
+  const isPaused = (await readPauseEnds(ledger)).some(({ end }) => end > since)
+  return isPaused ? EVERYTHING : { since, mayHaveRetries: true }
+}

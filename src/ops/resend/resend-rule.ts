@@ -1,0 +1,87 @@
+import { isFifo } from '../../base/queue-urls.ts'
+import type { RowImage } from '../../table/read-row.ts'
+import { rowNames } from '../../table/row.ts'
+import { groupText, listGroups } from '../format.ts'
+import type { CheckedSystem } from '../system.ts'
+import { isReplayable } from '../wiring/replayable.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
+import { createOvertakingCheck } from './later-events.ts'
+import { createRepeatCheck, type UnfinishedEvent } from './repeats.ts'
+
+/*
+ * May `verify --repair` or `replay --missing` send an unfinished event? Otherwise it is *kept*. The first rule that
+ * applies decides.
+ *
+ *   1. An earlier event of its group was kept, and `outOfOrder` is not set.       kept, for the same reason
+ *   2. It may repeat finished work (repeats.ts), and `force` is not set.          may-repeat
+ *   3. `outOfOrder` is set, or it has no order: no group, or a standard queue.    sent
+ *   4. A later event of its group runs first (later-events.ts).                   overtaken
+ *   5. Otherwise.                                                                 sent
+ *
+ * Rule 4 does not apply to a `replayable` handler. docs/internals/replay.md gives the reasons.
+ */
+
+/** Why a repair keeps an event. */
+export type Hazard = 'may-repeat' | 'overtaken'
+
+type Command = {
+  readonly force?: boolean | undefined
+  readonly outOfOrder?: boolean | undefined
+  readonly kind: 'repair' | 'missing'
+  /** Whether the command covers an outbox row, so that it sends the event to each handler that has not finished it. */
+  readonly covers: (image: RowImage) => boolean
+}
+
+export type ResendRule = {
+  /** Returns why the event must be kept, if it must. Call it for a group's events in order, before each is sent. */
+  readonly check: (event: UnfinishedEvent) => Promise<Hazard | undefined>
+  /** Whether `check` ensures that this handler gets its events in order. */
+  readonly keepsOrder: (handler: string) => boolean
+  /** Says what `check` has found. Each warning names at most `maxGroups` groups. Default: all. */
+  readonly warnings: (maxGroups?: number) => readonly string[]
+}
+
+/** Creates the rule for one pass of a command over one consumer. `check` rejects with the errors of the AWS SDK. */
+export function createResendRule(system: CheckedSystem, consumer: WiredConsumer, command: Command): ResendRule {
+  const { force = false, outOfOrder = false, kind, covers } = command
+  const isOrdered = !outOfOrder && isFifo(consumer.queueUrl)
+  const keepsOrder = (handler: string): boolean => isOrdered && !isReplayable(consumer, handler)
+  const repeats = createRepeatCheck(consumer)
+  const isOvertaken = createOvertakingCheck(system, consumer, {
+    covers,
+    countsOtherHandlers: kind === 'repair',
+    repeatsFormerNames: kind === 'missing' && force,
+  })
+  const keptGroups = new Map<string, Hazard>()
+  const overtakenGroups: string[] = []
+
+  const check: ResendRule['check'] = async (event) => {
+    const names = rowNames(event.key)
+    const place = isOrdered && names !== undefined && 'group' in names ? names : undefined
+    const keep = (hazard: Hazard): Hazard => {
+      if (place !== undefined) keptGroups.set(event.key.pk, hazard)
+      return hazard
+    }
+
+    // A follower is checked for repeats too, so that the warnings count all that `force` would run again.
+    const mayRepeat = await repeats.check(event)
+    if (keptGroups.has(event.key.pk)) return keptGroups.get(event.key.pk)
+    if (mayRepeat && !force) return keep('may-repeat')
+    if (place === undefined) return undefined
+    if (!(await isOvertaken({ ...place, type: event.type }, event.handlers.filter(keepsOrder)))) return undefined
+
+    overtakenGroups.push(groupText(place))
+    return keep('overtaken')
+  }
+
+  const warnings: ResendRule['warnings'] = (maxGroups) => {
+    if (overtakenGroups.length === 0) return repeats.warnings()
+    const groups = listGroups(overtakenGroups, maxGroups)
+    return [
+      ...repeats.warnings(),
+      `In ${consumer.name}, later events of ${groups} have run, or may still be queued. An older event could overwrite their work. See "Later events" in the runbook.`,
+    ]
+  }
+
+  return { check, keepsOrder, warnings }
+}

@@ -1,0 +1,79 @@
+import type { RowImage } from '../../table/read-row.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
+import { createResendRule, type Hazard, type ResendRule } from '../resend/resend-rule.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import { nextHandlers } from '../wiring/version-history.ts'
+import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
+import { deliveriesOf } from './deliveries.ts'
+import type { OrderWatch } from './overtaken-groups.ts'
+import { repairTargetsOf } from './repair-targets.ts'
+
+/*
+ * Applies the rule of resend-rule.ts to the losses that `verify` finds. It does not apply to a handler with a stored
+ * message: an operator has already decided to redrive that one, or it is parked, and keeps its place.
+ */
+
+export type RepairFlags = {
+  /**
+   * Lets `repair` also send events whose work another name, version or ledger of the handler may have done. That can
+   * repeat a payment or an email. Default: they count as `may-repeat`.
+   */
+  readonly force?: boolean
+  /**
+   * Lets `repair` also send events that would run after later events of their group, and can overwrite their work.
+   * Default: they count as `overtaken`.
+   */
+  readonly outOfOrder?: boolean
+}
+
+export type RepairCheck = {
+  /** Returns why a loss must be kept, if it must. Call it for a group's losses in order, before each is sent. */
+  readonly hazardOf: (loss: Loss) => Promise<Hazard | undefined>
+  readonly warnings: () => readonly string[]
+}
+
+/** `order` is told about each event that is sent although its order is not checked. */
+export function createRepairCheck(check: VerifyContext, flags: RepairFlags, order: OrderWatch): RepairCheck {
+  const rules = new Map<Recipient, ResendRule>()
+
+  const ruleOf = (recipient: Recipient): ResendRule => {
+    const covers = (image: RowImage): boolean =>
+      deliveriesOf(image, check, check.times()).some((one) => one.status === 'due' && one.recipient === recipient)
+    const { force, outOfOrder } = flags
+    const rule =
+      rules.get(recipient) ?? createResendRule(check.system, recipient, { kind: 'repair', force, outOfOrder, covers })
+    rules.set(recipient, rule)
+    return rule
+  }
+
+  const hazardOf: RepairCheck['hazardOf'] = async (loss) => {
+    const { event, recipient, handlerRecords, skipped } = loss
+    const { handlers, isSent } = repairTargetsOf(check, loss)
+    if (!isSent) return undefined
+
+    const rule = ruleOf(recipient)
+    const fromOutbox = handlers.filter((name) => !handlerRecordsOf([name], handlerRecords)[0]?.hasLetter)
+    if (event !== undefined) {
+      // Such a message names no handlers, so the consumer runs all that it has.
+      const isForAll = handlerRecords.length === 0 || fromOutbox.some(isConsumerWide)
+      const hazard = await rule.check({
+        ...event,
+        handlers: isForAll ? allHandlers(recipient, event.type) : fromOutbox,
+        readRows: async (names) => handlerRecordsOf(names, handlerRecords).flatMap(({ row }) => row ?? []),
+        skipped,
+      })
+      if (hazard !== undefined) return hazard
+    }
+
+    const mayBeLate = handlers.filter((name) => !fromOutbox.includes(name) || !rule.keepsOrder(name))
+    if (mayBeLate.length > 0 || handlers.length === 0) order.noteLate(loss, mayBeLate)
+    return undefined
+  }
+
+  return { hazardOf, warnings: () => [...rules.values()].flatMap((rule) => rule.warnings()) }
+}
+
+/** A consumer that has never run may have handlers that nothing lists. `<consumer>/-` stands for them. */
+function allHandlers(recipient: Recipient, type: string): readonly string[] {
+  return recipient.nextVersion === undefined ? [`${recipient.name}/-`] : nextHandlers(recipient, type)
+}
