@@ -5,6 +5,7 @@ import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS, type Loss } from '../../ops/verify/context.ts'
+import type { RepairFlags } from '../../ops/verify/repair-check.ts'
 import { checkVerify, type VerifyOptions, type VerifyResult, verify, verifyAndTell } from '../../ops/verify/verify.ts'
 
 /** A `verify` run started from the console. Times are in epoch milliseconds. */
@@ -24,7 +25,7 @@ export type VerifyRun = {
 }
 
 type VerifyInput = { readonly afterSeconds?: number }
-export type VerifyActionInput = VerifyInput & { readonly reason?: string; readonly dryRun?: boolean }
+export type VerifyActionInput = VerifyInput & RepairFlags & { readonly reason?: string; readonly dryRun?: boolean }
 
 export type VerifyRuns = {
   /** Returns the latest `verify` run. It is kept in memory, so this makes no AWS request. */
@@ -47,7 +48,10 @@ export type VerifyRuns = {
 }
 
 const CHECK = { afterSeconds: true } satisfies Record<keyof VerifyInput, true>
-const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyActionInput | 'by', true>
+const ACT = { ...CHECK, reason: true, dryRun: true, force: true, outOfOrder: true, by: true } satisfies Record<
+  keyof VerifyActionInput | 'by',
+  true
+>
 
 /**
  * Manages the console's `verify` runs. A run scans the whole outbox table, which takes long, so it continues in the
@@ -123,12 +127,12 @@ export function createVerifyRuns(
     stop: () => latest?.stop.abort(),
     act: async (action, request) => {
       checkOptions(action, request, ACT)
-      const { by, reason, dryRun = false } = request
+      const { by, reason, force, outOfOrder, dryRun = false } = request
       if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
       const afterSeconds = checkRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
 
       const signed = { by, ...omitUndefined({ reason }) }
-      const act = optionsFor(action, signed, dryRun)
+      const act = { ...optionsFor(action, signed, dryRun), ...omitUndefined({ force, outOfOrder }) }
       // Validate first, so that an invalid request does not replace the result that the console shows.
       checkVerify(system, act)
       return run(afterSeconds, act)

@@ -209,8 +209,8 @@ it('the events of a deleted queue run once after it is recreated and repaired', 
   await aws.idle()
   expect(handled).toEqual(['new'])
 
-  await run('verify --after-seconds 0 --repair --yes')
-  await run('verify --after-seconds 0 --repair --yes')
+  await run('verify --after-seconds 0 --repair --out-of-order --yes')
+  await run('verify --after-seconds 0 --repair --out-of-order --yes')
   await aws.idle()
 
   expect(handled).toEqual(['new', 'lost'])

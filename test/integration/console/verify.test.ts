@@ -104,16 +104,19 @@ it('stopping the console server aborts a `verify` run in progress', async () => 
   expect(requests.at(-1)).toBe('Scan')
 })
 
-it("the dev console's repair action resends a lost event, except in a dry run", async () => {
+it("the dev console's repair action resends an overtaken event only on request, and not in a dry run", async () => {
   const world = await startSystemWithVerifier()
   await world.lose({ key: 'lost', group: 'ann' })
   await world.deliver({ key: 'later', group: 'ann' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
-  const plan = (await ask('repair', { afterSeconds: 0, dryRun: true })).body
+  const kept = (await ask('repair', { afterSeconds: 0, force: true })).body
+  expect(kept).toMatchObject({ repaired: 0, unrepaired: { overtaken: 1 } })
+  expect((await ask('repair', { outOfOrder: 'yes' })).status).toBe(400)
+  const plan = (await ask('repair', { afterSeconds: 0, dryRun: true, outOfOrder: true })).body
   expect(plan).toMatchObject({ unaccounted: 1, overtaken: [{ group: 'ann' }] })
   await world.run()
   expect(world.runs).not.toContain('pay lost')
-  expect((await ask('repair', { afterSeconds: 0 })).body).toMatchObject({ repaired: 1 })
+  expect((await ask('repair', { afterSeconds: 0, outOfOrder: true })).body).toMatchObject({ repaired: 1 })
   await world.run()
   expect(world.runs).toEqual(['pay first', 'pay later', 'pay lost'])
   expect(await check(0)).toMatchObject({ result: { ok: true } })

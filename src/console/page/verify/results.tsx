@@ -47,7 +47,7 @@ export function RunResult({ run, again, children }: RunResultProps) {
       {result && <Counts result={result} run={run} />}
       {result?.repaired !== undefined && (
         <>
-          {repairTexts({ ...result, repaired: result.repaired }, true).map((text) => (
+          {repairTexts({ ...result, repaired: result.repaired }, true, { namesFlags: false }).map((text) => (
             <p key={text}>
               <b>{text}</b>
             </p>

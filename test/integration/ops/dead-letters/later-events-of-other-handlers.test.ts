@@ -292,7 +292,7 @@ describe('a replay', () => {
     await hotel.play('booked')
 
     const request = { ...ANN, source: 'shop', group: 'g', handlers: ['c/charge'], missing: true, dryRun: true }
-    const renamed = [/^c\/charge may be the new name of c\/refund\./, /c\/refund has already handled/]
+    const renamed = [/^c\/refund has already handled .* another name of c\/charge\./]
     expect((await replay(hotel.system, request)).warnings).toEqual(
       isRenamed ? renamed.map((text) => expect.stringMatching(text)) : undefined,
     )
@@ -397,6 +397,6 @@ it('a neighbor that has moved to a namesake is no former name', async () => {
   const warningsWith = async (count: number) =>
     String((await replay({ ...system, consumers: consumers.slice(0, count) }, request)).warnings)
 
-  expect(await warningsWith(1)).toContain('may be the new name of c/refund')
-  expect(await warningsWith(2)).not.toContain('may be the new name')
+  expect(await warningsWith(1)).toContain('c/refund has already handled')
+  expect(await warningsWith(2)).not.toContain('has already handled')
 })

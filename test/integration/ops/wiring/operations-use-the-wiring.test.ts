@@ -217,8 +217,7 @@ describe('`replay --missing`', () => {
     await order('3')
     expect(await ask('shop/stats')).not.toHaveProperty('warnings')
     expect((await ask('shop/charge')).warnings).toEqual([
-      expect.stringContaining('shop/charge may be the new name of shop/pay'),
-      'shop/pay has already handled 2 of these events.',
+      'shop/pay has already handled 2 events, and may be another name of shop/charge.',
     ])
     skip(DAY)
     expect(await ask('shop/charge', { from: clock.now() })).not.toHaveProperty('warnings')

@@ -140,7 +140,8 @@ describe('`replay --missing`', () => {
     await order('2')
     await write({ key: 'lost' }).then(relayPending)
     queue.purge()
-    expect(await replay(declaring('shop/pay'), MISSING)).toMatchObject({ replayed: 2 })
+    // The canary has handled event 2 in place of `pay`.
+    expect(await replay(declaring('shop/pay'), { ...MISSING, force: true })).toMatchObject({ replayed: 2 })
   })
 
   it('skips events whose ledger rows expired under an earlier, shorter `keepDays` setting', async () => {
