@@ -119,6 +119,16 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
   await writerAt(midnight).transact({ events: [EVENT, ...busyGroup('old'), soon('swept')] })
   await createSweeper(sendingAs('OutboxSweeperRole'))()
 
+  // So do the relay and the sweeper, when they fire a timer into its group.
+  const atMidnight = (role: string) => ({ ...sendingAs(role), clock: { ...systemClock, now: () => midnight } })
+  const setTimer = (key: string) =>
+    writerAt(midnight - 60_000).transact({ events: [{ ...EVENT, key, group: key, deliverAt: midnight - 30_000 }] })
+  await setTimer('woken')
+  const wakeUp = JSON.stringify({ kind: 'wake-up', keys: [{ pk: 'K#shop/woken', sk: '-' }] })
+  await createRelay(atMidnight('OutboxRelayRole'))({ Records: [{ body: wakeUp }] })
+  await setTimer('overdue')
+  await createSweeper(atMidnight('OutboxSweeperRole'))()
+
   const writer = writerAt(Date.now())
   const dying = ['a', 'b', 'c'].map((key) => ({ ...EVENT, type: 'dies', key, group: key }))
   await writer.transact({ events: [...dying, ...busyGroup('busy'), { ...EVENT, type: 'refused' }, soon('timer')] })

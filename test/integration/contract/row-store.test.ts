@@ -205,6 +205,54 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
     })
   })
 
+  describe('a timer with a group', () => {
+    const place = { pk: G, sk: sk(8) }
+    const setTimer = async () => {
+      const image = { ...unorderedRow('a'), shard: { S: 't#1' }, group: { S: 'g' } }
+      await put(image)
+      const timer = { ...guardOf(image), due: 0, image }
+      return {
+        timer,
+        joining: { source: 'shop', group: 'g', timers: [timer], next: 8, highest: 7, others: [20], at: 5 },
+      }
+    }
+
+    it('moves to the end of its group once, and leaves a key row', async () => {
+      const { timer, joining } = await setTimer()
+      expect(await store.join(joining, signal)).toBe('written')
+      expect(await get(place)).toMatchObject({ id: { S: timer.storedId }, prev: { N: '7' }, due: { N: '120005' } })
+      expect(await store.readGroupEnd(G, signal)).toEqual({ highest: 8, awaitsWorkers: false })
+      const keyRow = await get(timer)
+      expect([keyRow?.['sequence'], keyRow?.['body'], keyRow?.['shard']]).toEqual([{ N: '8' }, undefined, undefined])
+      expect(await store.join({ ...joining, next: 9 }, signal)).toEqual(['ConditionalCheckFailed', 'None', 'None'])
+    })
+
+    it.each([
+      [8, ['None', 'ConditionalCheckFailed', 'None']],
+      [20, ['None', 'None', 'ConditionalCheckFailed']],
+    ])('stays scheduled if a producer has taken the number %i', async (sequence, codes) => {
+      const { timer, joining } = await setTimer()
+      await put(orderedRow('g', sequence))
+      expect(await store.join(joining, signal)).toEqual(codes)
+      expect(await get(timer)).toEqual(timer.image)
+    })
+
+    it('is restored over its own key row if replication overwrites it', async () => {
+      const { timer, joining } = await setTimer()
+      await store.join(joining, signal)
+      const replaced = { id: timer.storedId ?? '', key: keyOfRow(timer.image), image: (await get(place)) ?? {} }
+      expect(await store.restore({ ...replaced, id: 'another' }, 5, signal)).toBe('stale')
+      expect(await store.restore(replaced, 5, signal)).toBe('written')
+      expect(await store.restore(replaced, 6, signal)).toBe('stale')
+      const row = await get(timer)
+      expect([row?.['body'], row?.['sequence'], row?.['expires']]).toEqual([
+        replaced.image['body'],
+        undefined,
+        undefined,
+      ])
+    })
+  })
+
   describe('scheduling a row', () => {
     it('with `ifDue`, keeps a due time that another process has changed', async () => {
       const image = unorderedRow('a', { due: 1 })

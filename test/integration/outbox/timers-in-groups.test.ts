@@ -2,10 +2,14 @@ import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { createSweeper } from '../../../src/relay/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, followedBy, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
+import { REGION } from '../../support/outbox-rows.ts'
+import { createFakeQueue } from '../../support/services/fake-queue.ts'
 import { ANN, fail } from '../../support/setups/wired-shop.ts'
 import { GROUP, openWiredTimers, UNPAID, type WiredTimers } from '../../support/setups/wired-timers.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const JOIN = asks('TransactWriteItems')
 const { group } = GROUP
@@ -334,6 +338,27 @@ describe.each([
     await shop.fire()
     expect([shop.done.at(-1), shop.groupRows().length]).toEqual(['pay timer', 1])
   })
+})
+
+it("a timer does not end the hold of a worker's group", async () => {
+  const world = openWiredWorkers()
+  const { client, tableName, clock, logger } = world.shared
+  const timer = { ...GROUP, type: 'order.placed', data: 'timer', deliverAt: clock.now() + MINUTE }
+  const outbox = createOutbox({ client, tableName, clock, region: REGION })
+  await outbox.transact({ events: [timer] })
+  await world.write({ group, data: 'dies' })
+  const worker = world.start([world.handler('pay', () => Promise.reject(new Error('no')), { maxAttempts: 1 })])
+  await world.until(() => world.isDead('dies'))
+  await expect(outbox.transact({ events: [timer] })).rejects.toThrow(/workers handle/)
+
+  await world.pass(MINUTE)
+  const routes = [{ to: createFakeQueue('queue', clock) }]
+  const sweeper = createSweeper({ client, tableName, clock, logger, routes, region: REGION })
+  await world.answered(sweeper(undefined, { getRemainingTimeInMillis: () => 20_000 }))
+  await world.write({ group, data: 'held' })
+  await world.pass(10 * MINUTE)
+  expect([world.isDead('timer'), world.runs]).toEqual([true, ['pay dies']])
+  await worker.stop()
 })
 
 it('one call cannot give a group both a timer and numbers of its own', async () => {

@@ -50,6 +50,13 @@ const between = (min: number, max: number) => ({ at: fc.integer({ min, max }) })
 export const STEPS = {
   auto: step('auto', { group, count: few, type, trait }),
   burst: step('auto', { group, count: fc.integer({ min: 8, max: 12 }), type: one }),
+  timers: step('timers', {
+    group,
+    count: fc.constantFrom(1, 1, 2, 12),
+    type,
+    seconds: fc.constantFrom(0, 1, 30, 30, 90),
+    isNamed: fc.boolean(),
+  }),
   numbered: step('numbered', { group, count: few, type }),
   sparse: step('sparse', { group, type }),
   late: step('late', { group, type }),

@@ -78,7 +78,8 @@ export function committedOf(item: Item, at: number): Committed | undefined {
   const sk = item.sk?.S ?? ''
   const identity = rowNames({ pk, sk })
   // Skip items that are not events, such as the extra row that reserves the key of a grouped event.
-  if (identity === undefined || item.region === undefined) return undefined
+  // A timer counts as committed only once it has joined its group.
+  if (identity === undefined || item.region === undefined || item.group !== undefined) return undefined
   const text = (name: string): string => item[name]?.S ?? ''
   return {
     id: text('id'),

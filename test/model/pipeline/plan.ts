@@ -98,6 +98,18 @@ export type Step = At &
      * Writes a large backlog to a group, and drops its stream records. With `sparse`, the sequence numbers have gaps.
      */
     | { readonly do: 'flood'; readonly group: string; readonly sparse: boolean }
+    /**
+     * Sets `count` timers in a group, which are due in `seconds`. If `isNamed`, the first replaces the group's named
+     * timer.
+     */
+    | {
+        readonly do: 'timers'
+        readonly group: string
+        readonly count: number
+        readonly type: EventType
+        readonly seconds: number
+        readonly isNamed: boolean
+      }
     | { readonly do: 'redrive-rows' }
     | { readonly do: 'redrive-messages' }
     | { readonly do: 'redrive-by-hand' }

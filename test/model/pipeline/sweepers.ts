@@ -14,12 +14,13 @@ const SWEEPERS = 2
 /** A margin that is larger than any sweeper's clock skew. */
 const SKEW_MS = 300_000
 
-/** Runs two sweepers, each once a minute. To save time, a sweep is skipped if no row is pending. */
+/** Runs two sweepers, each once a minute. To save time, a sweep is skipped if no row is pending or scheduled. */
 export function startSweepers(world: World): void {
   const { scheduler, outbox, randomAt, observations } = world
   const settled = new Map<string, number>()
   outbox.onChange(({ before, after, by }) => {
-    if (before?.shard?.S !== after?.shard?.S) count(settled, `${by?.name} ${rowState(after?.shard?.S)}`)
+    if (before?.shard?.S !== after?.shard?.S && after?.group === undefined)
+      count(settled, `${by?.name} ${rowState(after?.shard?.S)}`)
   })
   /**
    * Checks a sweep's reported counts against the rows it changed. After a fault, they may be too low, but never too
@@ -58,7 +59,9 @@ export function startSweepers(world: World): void {
     })
   }
   const pending = (): Item[] =>
-    outbox.items().filter(({ shard, region }) => rowState(shard?.S) === 'pending' && region?.S === REGION)
+    outbox
+      .items()
+      .filter(({ shard, region }) => ['pending', 'waiting'].includes(rowState(shard?.S)) && region?.S === REGION)
   const isPending = (): boolean => pending().length > 0
   /** Whether to run this sweep: always if a row may be due, and sometimes if rows are pending but not due yet. */
   const isWorthIt = (): boolean => {

@@ -116,6 +116,16 @@ export const WORKLOADS = {
     skews: fc.constant({}),
     stream: losing([0, 0, 0.6], 0),
   },
+  timers: {
+    steps: fc.oneof(STEPS.timers, STEPS.timers, STEPS.auto, STEPS.burst, STEPS.replay),
+    faults: fc.oneof(
+      faultsOf('writer', 'relay', 'sweeper', 'consumer'),
+      faultsAt({ role: 'relay', op: 'TransactWriteItems' }, { role: 'sweeper', op: 'TransactWriteItems' }),
+    ),
+    acts: ['ok', 'ok', 'throw', 'permanent'],
+    maxPhases: 2,
+    rests: fc.constantFrom(0, 8 * 86_400),
+  },
   backlog: {
     steps: fc.oneof(STEPS.flood, STEPS.last),
     faults: faultsOf('relay', 'sweeper'),

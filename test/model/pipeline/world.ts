@@ -16,6 +16,7 @@ import { faultOfCopy, watchHandling, watchQueues } from './queue-rules.ts'
 import { watchRequests } from './request-rules.ts'
 import { watchRows } from './row-rules.ts'
 import { watchSends } from './send-rules.ts'
+import { watchTimers } from './timer-rules.ts'
 
 /**
  * The most `SendMessageBatch` requests that a relay may make if all of them fail. Ten can be in flight at once, and a
@@ -126,6 +127,7 @@ export function createWorld(plan: Plan): World {
     has: rules.has,
     refuses: (queue, body) => queue === 'q2.fifo' && body.includes(REFUSED),
   })
+  watchTimers(simulator)
   outbox.onChange(sends.changed)
   watchLedger(ledger, observations, { skew: Math.abs(skew('consumer')), nameOf })
   ledger.onChange(({ after, by }) => checkOwn(by, after))

@@ -57,6 +57,16 @@ async function transactionOf(
           return { ...base({ type: n === 0 ? 'both' : 'one' }, n), group: step.group, sequence: 'auto' as const }
         }),
       }
+    case 'timers':
+      return {
+        events: Array.from({ length: step.count }, (_, n) => ({
+          ...base(step, n),
+          group: step.group,
+          deliverAt: process.clock.now() + step.seconds * 1000,
+          ...(n === 0 && step.isNamed && { timer: step.group }),
+          ...(n % 2 === 1 && { key: `${number}.${n}` }),
+        })),
+      }
     case 'numbered':
       return numbered(world, process, step)
     case 'sparse': {

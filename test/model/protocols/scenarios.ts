@@ -56,6 +56,9 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('timers/fire-or-cancel', 1, () => firing(write({ key: 'k', ...SOON }), ['wake-up', CANCEL])),
   scenario('timers/set-or-fire', 1, () => firing(write({ timer: 't', deliverAt: START + 1500 }), [SET, 'sweep'])),
   scenario('timers/fire-or-clear', 1, () => firing(write({ timer: 't', ...SOON }), ['wake-up', CLEAR])),
+  scenario('timers/join-or-cancel', 1, () => firing(write({ key: 'k', group: 'g', ...SOON }), ['wake-up', CANCEL])),
+  scenario('timers/join-or-write', 1, () => firing(write({ key: 'k', group: 'g', ...SOON }), ['wake-up', GROUPED])),
+  scenario('timers/join-twice', 1, () => firing(write({ key: 'k', group: 'g', ...SOON }), ['wake-up', 'wake-up'])),
 
   scenario('relay/one-event', 2, () => relays({ types: ['one'], acts: [[1], 'sweep'] })),
   scenario('relay/group', 1, () => relays({ types: ['both', 'one'], acts: [[1, 2], 'sweep'] })),

@@ -13,6 +13,8 @@ import { openSimulator, REGION, silent } from '../simulator/simulator.ts'
 
 const CALLS = Math.max(300, runs(1200).numRuns)
 const TIMERS = 10
+/** The groups of some timers, by name. */
+const GROUPS: Readonly<Record<string, string>> = { t0: 'a', t1: 'a', t2: 'a', t3: 'a', t4: 'b', t5: 'c' }
 /** Producer calls and timer due times are aligned to multiples of this interval, so that they race. */
 const TICK_MS = 30_000
 const TICKS = CALLS / 6
@@ -60,7 +62,8 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
     const tick = begun + whole(TICKS, 'tick', n) * TICK_MS
     const timer = { source: 'shop', timer: `t${whole(TIMERS, 'timer', n)}` }
     const key = n % 3 === 0 ? `${timer.timer}/${whole(CALLS / 50, 'key', n)}` : undefined
-    const event = { ...timer, type: 'due', key, data: null, deliverAt: tick + (1 + whole(3, 'ahead', n)) * TICK_MS }
+    const deliverAt = tick + (1 + whole(3, 'ahead', n)) * TICK_MS
+    const event = { ...timer, type: 'due', key, group: GROUPS[timer.timer], data: null, deliverAt }
     scheduler.at(tick + whole(300, 'late', n), () => {
       const writer = spawn('writer')
       createOutbox(wiring(writer))
@@ -77,7 +80,8 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
   }
 
   const rearmed = new Set<string | undefined>()
-  const checkAgain = on('due', 'check', async ({ id, source, timer, data }, ctx) => {
+  const checkAgain = on('due', 'check', async ({ id, source, timer = '', group, data }, ctx) => {
+    if (group !== GROUPS[timer]) violation(`${timer} has fired in the group ${group}`)
     const Key = { pk: { S: id }, sk: { S: '-' } }
     const count = {
       TableName: 'data',
@@ -85,7 +89,7 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
       UpdateExpression: 'ADD runs :one',
       ExpressionAttributeValues: { ':one': { N: '1' } },
     }
-    const again = { source, timer, type: 'due', data: id, deliverAt: scheduler.now() + TICK_MS }
+    const again = { source, timer, group, type: 'due', data: id, deliverAt: scheduler.now() + TICK_MS }
     const { events } = await ctx.commit([{ Update: count }], { events: data === null ? [again] : [] })
     rearmed.add(events[0]?.state)
   })
@@ -121,7 +125,11 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
   await scheduler.run(() => simulator.violations.length > 0, begun + TICKS * TICK_MS + 30 * MINUTE)
   expect(simulator.violations).toEqual([])
 
-  const rows = outbox.items().filter(({ id }) => id !== undefined)
+  // A timer that has joined its group leaves a key row, which has its `sequence`.
+  const rows = outbox.items().filter(({ id, sequence }) => id !== undefined && sequence === undefined)
+  expect(new Set(rows.map(({ id }) => id?.S)), 'each event has a row').toEqual(new Set(bodies.keys()))
+  expect(rows, 'no event has two rows').toHaveLength(bodies.size)
+  expect(rows.some(({ pk }) => pk?.S?.startsWith('G#'))).toBe(true)
   const canceled = new Set(rows.filter((row) => row.canceled !== undefined).map(({ id }) => id?.S))
   for (const row of rows) {
     const id = row.id?.S ?? ''

@@ -80,7 +80,10 @@ export function planTransaction(random: Random, tx: string, count: number): Plan
   }
   if (kind === 'timed') {
     const timer = { name: `t${whole(random, 1, TIMERS)}`, aheadMs: random() < 0.4 ? FAR_MS : whole(random, 1, 30_000) }
-    return { kind, timer, events: random() < 0.2 ? [] : [{ source: 'shop', type: 'bell', data: { tx } }] }
+    if (random() < 0.2) return { kind, timer, events: [] }
+    // Half of the timers join one of the three busy groups, where they race with its producers.
+    const names = random() < 0.5 ? { type: 'step', group: `g${whole(random, 0, 2)}` } : { type: 'bell' }
+    return { kind, timer, events: [{ source: 'shop', ...names, data: { tx } }] }
   }
   if (kind !== 'keyed') return { kind, events: mixedEvents(random, tx) }
   // A key that other writers use too, usually with the same content.
