@@ -21,7 +21,7 @@ export const ConfirmationRequested = defineEvent({
   schema: v.object({ orderId: v.string(), customerId: v.string() }),
 })
 
-/** Waits for 15 minutes, unless the order is paid first. */
+/** Waits for 15 minutes, unless the order is paid first. In the customer's group, so it cannot overtake its order. */
 export const OrderUnpaid = defineEvent({ type: 'order.unpaid', schema: v.object({ orderId: v.string() }) })
 
 export const StockReserved = defineEvent({

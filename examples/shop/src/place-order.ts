@@ -30,10 +30,11 @@ export function createPlaceOrder({ outbox, shopTable, now }: Orders) {
       ConditionExpression: 'attribute_not_exists(pk)',
     }
     const order = { orderId, customerId, sku, quantity }
+    const deliverAt = new Date(now() + PAYMENT_MS)
     const events = [
       OrderPlaced.create({ source: SOURCE, group: customerId, sequence: 'auto', data: order }),
       ConfirmationRequested.create({ source: SOURCE, key: `confirmation:${orderId}`, data: { orderId, customerId } }),
-      OrderUnpaid.create({ ...unpaidKey(orderId), data: { orderId }, deliverAt: new Date(now() + PAYMENT_MS) }),
+      OrderUnpaid.create({ ...unpaidKey(orderId), group: customerId, data: { orderId }, deliverAt }),
     ]
     try {
       const { duplicate } = await outbox.transact({ writes: [{ Put }], events })

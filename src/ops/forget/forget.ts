@@ -103,7 +103,7 @@ export type ForgetReport = WithSkippedChecks & {
   /** The places where the event's data remains, or may remain. */
   readonly remains?: readonly Remnant[]
   /**
-   * What you may have to erase yourself: a group's timers, and the data at destinations that `forget` cannot reach.
+   * What you may have to erase yourself: timers without a group, and the data at destinations that `forget` cannot reach.
    * Also names message attributes that were lost when a held group was resumed. Absent if there are none.
    */
   readonly warnings?: readonly string[]

@@ -1,4 +1,5 @@
 import { MINUTE } from '../../../support/durations.ts'
+import type { Figure } from '../figure.ts'
 import { type Setup, simulate } from './system.ts'
 
 export type Burst = {
@@ -43,4 +44,26 @@ export function timerBurst(setup: Setup, { timers, groups, afterSweepMs = 20_000
     const transactions = usage.transactions - earlier.transactions
     return { writeUnits: usage.writeUnits / timers, requests, transactions, seconds, failedCalls }
   })
+}
+
+/** Compares 10,000 timers with 1,000, in one group and with a group each. */
+export async function groupedTimers(setup: Setup): Promise<readonly Figure[]> {
+  const figures: Figure[] = []
+  for (const isShared of [true, false]) {
+    const burst = (timers: number) => timerBurst(setup, { timers, groups: isShared ? 1 : timers })
+    const [few, many] = [await burst(1000), await burst(10_000)]
+    const key = isShared ? 'timersOfOneGroup' : 'timersOfOwnGroups'
+    const label = `10,000 timers ${isShared ? 'in one group' : 'with a group each'}`
+    figures.push(
+      { key: `${key}Seconds`, label: `${label}: seconds`, value: many.seconds },
+      { key: `${key}Units`, label: '  write units for each', value: many.writeUnits, bound: { atMost: 11.5 } },
+      {
+        key: `${key}Growth`,
+        label: '  requests, against 1,000 timers',
+        value: many.requests / few.requests,
+        bound: { atMost: 11 },
+      },
+    )
+  }
+  return figures
 }

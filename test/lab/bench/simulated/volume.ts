@@ -12,6 +12,7 @@ import { silent } from '../steps.ts'
 import { startStub } from '../stub.ts'
 import { busyGroup } from './speed.ts'
 import { simulate } from './system.ts'
+import { groupedTimers } from './timer-burst.ts'
 import { readWiring } from './wiring.ts'
 
 const TIMERS = 100_000
@@ -70,6 +71,8 @@ export const measureVolume: Part = async (say) => {
   const [minutes, minutesHere] = [await minutesAt(vsBare.value * REFERENCE_MS), await minutesAt(rowMs)]
   say(`${TIMERS} timers`)
   const seconds = await drain(timerMs, 15_000, (due) => timers(TIMERS, due))
+  say('timers with groups')
+  const grouped = await groupedTimers({ wiring })
   say('150 events a second in one group')
   // Long enough for rows to wait more than two minutes, so that the sweeper meets them too.
   const { othersP99Ms, twice } = await busyGroup({ wiring }, { rate: 150, seconds: 200 })
@@ -92,6 +95,7 @@ export const measureVolume: Part = async (say) => {
     },
     { key: 'backlogMinutesHere', label: "the same, on this machine's core", value: minutesHere },
     { key: 'timersSeconds', label: '100,000 timers of one second: seconds', value: seconds, bound: { atMost: 60 } },
+    ...grouped,
   ]
 }
 
