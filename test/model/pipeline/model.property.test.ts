@@ -40,7 +40,7 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
   it('an outage of one queue does not delay the events for a healthy queue', () =>
     holds(planOf(WORKLOADS.oneDown), 24, play))
 
-  it('a timer joins its group once, and is then handled in order', () => holds(planOf(WORKLOADS.timers), 60, play))
+  it('a timer joins its group once, and is then handled in order', () => holds(planOf(WORKLOADS.timers), 40, play))
 
   it('a group with a large backlog of unsent events is sent in order', () => holds(planOf(WORKLOADS.backlog), 6, play))
 

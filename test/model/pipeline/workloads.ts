@@ -14,6 +14,8 @@ const COMMITS: readonly Act[] = [
   'own-condition',
 ]
 
+const SKEW = fc.constantFrom(0, 0, 0, 120, -120)
+
 /** The steps of the workload `all`. Those that write dozens of events are left out, because they are slow. */
 const COMMON = [
   STEPS.auto,
@@ -125,6 +127,8 @@ export const WORKLOADS = {
     acts: ['ok', 'ok', 'throw', 'permanent'],
     maxPhases: 2,
     rests: fc.constantFrom(0, 8 * 86_400),
+    // A producer whose clock is a day ahead would set its timers for tomorrow.
+    skews: fc.record({ writer: SKEW, relay: SKEW, sweeper: SKEW }),
   },
   backlog: {
     steps: fc.oneof(STEPS.flood, STEPS.last),
