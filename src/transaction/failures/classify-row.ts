@@ -51,7 +51,9 @@ function classifyEventRow({ drafts }: Call, { holds, draftIndex }: RowAction, ro
 
   const repeated = id === undefined && draft && repeatedEvent(row['body'], draft)
   if (repeated) return { found: 'equal', stored: { ...stateOf(row), ...repeated } }
-  if (holds !== 'key' || hash !== draft?.hash || typeof id !== 'string') return { found: 'other' }
+
+  const hasSameHash = hash === draft?.hash || (hash !== undefined && hash === draft?.wholeHash)
+  if (holds !== 'key' || !hasSameHash || typeof id !== 'string') return { found: 'other' }
   return { found: 'equal', stored: { id, ...stateOf(row) } }
 }
 

@@ -4,9 +4,9 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import type { StandardSchema } from '../../../src/event/define-event.ts'
-import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
-import { throwError } from '../../support/faults/faults.ts'
+import type { StandardSchema } from '../../../../src/event/define-event.ts'
+import { createOutbox, defineEvent, type NewEvent } from '../../../../src/index.ts'
+import { throwError } from '../../../support/faults/faults.ts'
 
 const WAYS = ['transact', 'collect'] as const
 
@@ -162,10 +162,19 @@ describe('a property that the schema strips', () => {
 
   it.each<[string, StandardSchema]>([
     ['Zod', user],
+    ['a transform that unsets it', user.transform((all) => ({ ...all, passwordHash: undefined }))],
+    ['a `preprocess` that reads everything', z.preprocess((all) => structuredClone(all), user)],
+    ['an async refinement', user.refine(async () => true)],
+    ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
+    ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
+  ])('is not stored, for a schema that uses %s', async (_, schema) => {
+    for (const way of WAYS) expect(await write([typed(schema, data)], way)).toEqual({ stored: declared, warnings: [] })
+  })
+
+  it.each<[string, StandardSchema]>([
     ['a transform that renames', user.transform(({ id, cards }) => ({ userId: id, list: cards }))],
     ['a transform to a string', user.transform((all) => JSON.stringify(all))],
     ['a transform that adds a token', user.transform((all) => ({ ...all, token: 'SECRET' }))],
-    ['a transform that unsets it', user.transform((all) => ({ ...all, passwordHash: undefined }))],
     ['a transform that overwrites it', user.transform((all) => ({ ...all, passwordHash: '***' }))],
     ['a transform that sets it to null', user.transform((all) => ({ ...all, passwordHash: null }))],
     [
@@ -175,47 +184,51 @@ describe('a property that the schema strips', () => {
         v.transform((all) => ({ ...all, passwordHash: '***' })),
       ),
     ],
-    ['a `preprocess` that reads everything', z.preprocess((all) => structuredClone(all), user)],
-    ['an async refinement', user.refine(async () => true)],
-    ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
-    ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('is not stored, for a schema that uses %s', async (_, schema) => {
-    for (const way of WAYS) expect(await write([typed(schema, data)], way)).toEqual({ stored: declared, warnings: [] })
+  ])('is refused, for a schema that uses %s', async (_, schema) => {
+    for (const way of WAYS) {
+      const error = await write([typed(schema, data)], way).catch((thrown) => thrown)
+      expect(error).toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data' } })
+      expect(error.message).toMatch(/ignores or replaces data\.passwordHash, .*Leave it out/)
+      expect(error.message).not.toContain('SECRET')
+      expect(await write([typed(schema, declared)], way)).toEqual({ stored: declared, warnings: [] })
+    }
   })
 
-  it('is not stored in one item of an array, although another item needs it', async () => {
+  it('is refused in one item of an array, although another item needs it', async () => {
     const card = z.object({ kind: z.literal('card'), pin: z.string() }).transform(({ pin }) => ({ code: pin }))
     const schema = z.array(z.union([card, z.object({ kind: z.literal('cash') })]))
     const needed = { kind: 'card', pin: '1' }
-    const { stored } = await write([typed(schema, [needed, { kind: 'cash', pin: 'SECRET' }])])
+    await expect(write([typed(schema, [needed, { kind: 'cash', pin: 'SECRET' }])])).rejects.toThrow('data[…].pin, ')
+    const { stored } = await write([typed(schema, [needed, { kind: 'cash' }])])
     expect(stored).toEqual([needed, { kind: 'cash' }])
   })
 
-  it('is not stored if a transform gives its name to another property', async () => {
+  it('is refused if a transform gives its name to another property', async () => {
     const line = z
       .object({ user_id: z.string(), at: z.coerce.date() })
       .transform(({ user_id, at }) => ({ id: user_id, at }))
     const needed = { user_id: 'u-1', at: '2027-01-15' }
-    for (const id of ['SECRET', { pin: 'SECRET' }]) {
-      const { stored } = await write([typed(z.object({ lines: z.array(line) }), { lines: [{ ...needed, id }] })])
-      expect(stored).toEqual({ lines: [needed] })
-    }
+    const schema = z.object({ lines: z.array(line) })
+    for (const id of ['SECRET', { pin: 'SECRET' }])
+      await expect(write([typed(schema, { lines: [{ ...needed, id }] })])).rejects.toThrow('ignores or replaces')
+    expect((await write([typed(schema, { lines: [needed] })])).stored).toEqual({ lines: [needed] })
   })
 
-  it('is not stored if a `preprocess` has copied it, and gives its name to another property', async () => {
+  it('is refused if a `preprocess` has copied it, and gives its name to another property', async () => {
     const rename = ({ user_id, ...rest }: Record<string, unknown>) => ({ ...rest, id: user_id })
     const schema = z.preprocess(rename, z.object({ id: z.string() }))
-    expect((await write([typed(schema, { user_id: 'u-1', id: 'SECRET' })])).stored).toEqual({ user_id: 'u-1' })
+    await expect(write([typed(schema, { user_id: 'u-1', id: 'SECRET' })])).rejects.toThrow('replaces data.id, ')
+    expect((await write([typed(schema, { user_id: 'u-1' })])).stored).toEqual({ user_id: 'u-1' })
   })
 
-  it('is not stored if it is the only one, and a transform overwrites it', async () => {
+  it('is refused if it is the only one, and a transform overwrites it', async () => {
     const mask = (all: { id: string }) => ({ ...all, pin: '****' })
     for (const schema of [
       z.object({ id: z.string() }).transform(mask),
       v.pipe(v.object({ id: v.string() }), v.transform(mask)),
       type({ '+': 'delete', id: 'string' }).pipe(mask),
     ])
-      expect((await write([typed(schema, { id: 'a', pin: 'SECRET' })])).stored).toEqual({ id: 'a' })
+      await expect(write([typed(schema, { id: 'a', pin: 'SECRET' })])).rejects.toThrow('replaces data.pin, ')
   })
 
   it('is not stored if its name is `__proto__`', async () => {
@@ -244,16 +257,15 @@ describe('a property that the schema strips', () => {
   })
 
   describe.each<[string, (all: object) => unknown]>([
-    ['differs in each run', (all) => ({ ...all, trace: randomUUID() })],
     ['has a function', (all) => ({ ...all, print: () => all })],
-    ['is an instance without toJSON', (all) => Object.assign(new Parcel(), all)],
+    ['is an instance with a private field', (all) => Object.assign(new Parcel(), all)],
   ])("if the schema's output %s,", (_, transform) => {
     const schema = user.transform(transform)
 
     it('makes the write fail with its path', async () => {
       const error = await write([typed(schema, data)]).catch((thrown) => thrown)
       expect(error).toMatchObject({ code: 'INVALID_EVENT', details: { path: 'events[0].data' } })
-      expect(error.message).toContain('does not name: data.passwordHash, data[…][…].cvc. ')
+      expect(error.message).toContain('ignores or replaces data.passwordHash, data[…][…].cvc, ')
     })
 
     it('a property that a `preprocess` renames, or that the schema allows, is stored', async () => {
@@ -275,8 +287,10 @@ describe('a property that the schema strips', () => {
   })
 
   it('is not named in the error if its name may be customer data', async () => {
-    const schema = z.object({ id: z.number() }).transform(() => randomUUID())
-    await expect(write([typed(schema, { id: 1, cus_4711: 1, 'a."b': 1 })])).rejects.toThrow('does not name: data[…]. ')
+    const schema = z.object({ id: z.number() }).transform(({ id }) => [id])
+    await expect(write([typed(schema, { id: 1, cus_4711: 1, 'a."b': 1 })])).rejects.toThrow(
+      'ignores or replaces data[…], ',
+    )
   })
 })
 
@@ -303,6 +317,20 @@ describe("a schema's default", () => {
     for (const way of WAYS) expect((await write([typed(schema, {})], way)).stored).toEqual({ id: generated })
   })
 
+  it('is stored if Zod coerces the property, so that no value is invalid', async () => {
+    const schema = z.object({ isGift: z.coerce.boolean().default(false), note: z.coerce.string().default('') })
+    expect((await write([typed(schema, { pin: 'SECRET' })])).stored).toEqual({ isGift: false, note: '' })
+  })
+
+  it('is not stored if a transform puts a secret in its place', async () => {
+    const fill = (all: object) => ({ ...all, token: 'SECRET' })
+    for (const schema of [
+      z.object({ token: z.string().default('') }).transform(fill),
+      v.pipe(v.object({ token: v.optional(v.string()) }), v.transform(fill)),
+    ])
+      expect((await write([typed(schema, {})])).stored).toEqual({})
+  })
+
   it('is stored as text if it is the current time', async () => {
     const schema = z.object({ at: z.coerce.date().default(() => new Date()) })
     expect((await write([typed(schema, {})])).stored).toEqual({ at: expect.stringMatching(/^\d{4}-.*Z$/) })
@@ -320,9 +348,10 @@ describe("a schema's default", () => {
     expect((await write([typed(schema, { names, pin: 'SECRET' })])).stored).toEqual({ id: generated, names })
   })
 
-  it('does not cost a given value its place, if the schema falls back to the default', async () => {
+  it('is refused as the fallback for an invalid value', async () => {
     const schema = v.object({ n: v.fallback(v.number(), 0) })
-    expect((await write([typed(schema, { n: '12' })])).stored).toEqual({ n: '12' })
+    await expect(write([typed(schema, { n: '12' })])).rejects.toThrow('replaces data.n, ')
+    for (const n of [0, 12]) expect((await write([typed(schema, { n })])).stored).toEqual({ n })
   })
 
   it('does not cost a given 0 or empty text its place, if the schema coerces and renames it', async () => {
@@ -412,38 +441,6 @@ describe('an optional property that a transform fills in', () => {
   })
 })
 
-describe('the number of runs of a schema for one write', () => {
-  async function runsFor(schema: z.ZodType, data: unknown): Promise<number> {
-    const validate = vi.fn(schema['~standard'].validate)
-    await write([typed({ '~standard': { ...schema['~standard'], validate } }, data)])
-    return validate.mock.calls.length / 2
-  }
-  const line = z.object({ sku: z.string() })
-
-  it('is one if the schema neither strips nor adds a property', async () => {
-    expect(await runsFor(z.object({ at: z.coerce.date(), line }), { at: '2027-01-15', line: { sku: 'a' } })).toBe(1)
-  })
-
-  it('is two if it changes values, however many', async () => {
-    const names = Object.fromEntries(Array.from({ length: 500 }, (_, n) => [`n${n}`, ' a']))
-    expect(await runsFor(z.record(z.string(), z.string().trim()), names)).toBe(2)
-  })
-
-  it('is three if it strips properties, however many', async () => {
-    const lines = Array.from({ length: 500 }, (_, n) => ({ sku: 'a', [`extra${n}`]: n }))
-    expect(await runsFor(z.array(line), lines)).toBe(3)
-  })
-
-  it('is limited if it renames thousands of properties', async () => {
-    const data = Object.fromEntries(Array.from({ length: 3000 }, (_, n) => [n, { sku: 'a'.repeat(100) }]))
-    const schema = z.record(
-      z.string(),
-      line.transform(({ sku }) => ({ id: sku })),
-    )
-    expect(await runsFor(schema, data)).toBeLessThan(40)
-  })
-})
-
 it('a schema that throws makes the write fail with an error that names the event, and does not quote the data', async () => {
   const schema = z.object({ json: z.string().transform((text): unknown => JSON.parse(text)) })
   expect((await write([typed(schema, { json: '1' })])).stored).toEqual({ json: '1' })
@@ -490,11 +487,8 @@ describe('the error for a payload that fails its schema', () => {
   })
 })
 
-it('an event is still written if its schema throws during the check for undeclared payload properties', async () => {
+it('an event is refused if its schema throws in a later run, as it would for a handler', async () => {
   const transform = vi.fn((): object => throwError('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
-  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
-  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1', logger })
-  expect(await outbox.transact({ events: [event], send: async () => {} })).toMatchObject({ duplicate: false })
-  expect(transform.mock.results[1]?.type).toBe('throw')
+  await expect(write([event])).rejects.toThrow('a handler would get another value for data.')
 })

@@ -1,4 +1,4 @@
-import type { Conversion } from './json.ts'
+import type { Conversion } from '../json.ts'
 
 const ADVICE = {
   date: 'a Date, is text. Let the schema take text, as with z.coerce.date() or z.iso.datetime()',

@@ -1,11 +1,11 @@
-import { OutboxError } from '../base/errors.ts'
-import { schemaOf, validateData } from './define-event.ts'
-import type { NewEvent } from './event.ts'
-import { type Conversion, jsonText } from './json.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { schemaOf, validateData } from '../define-event.ts'
+import type { NewEvent } from '../event.ts'
+import { type Conversion, hideNames, jsonText } from '../json.ts'
+import type { StandardSchema } from '../standard-schema.ts'
+import { FIELD_NAME } from './places.ts'
 import { explainMismatch } from './schema-advice.ts'
-import type { StandardSchema } from './standard-schema.ts'
-import { dataToStore } from './stored-data.ts'
-import { findUnread } from './unread-properties.ts'
+import { dataToStore, MAX_RUNS, type Refusal, type StoredData } from './stored-data.ts'
 
 /**
  * `copyData` turns class instances in an event's data into plain JSON. The copied event keeps a list of those instances
@@ -36,18 +36,22 @@ export function copyData(event: NewEvent, data: unknown): Pick<NewEvent, 'data'>
   return { data: JSON.parse(dataText), ...(converted.length > 0 && { [CONVERTED]: converted }) }
 }
 
-const UNPROVEN =
-  "They cannot be removed safely, because the schema's output differs in each run, has a function or an instance without toJSON, or is too large to compare. Leave them out, or add them to the schema."
+const REFUSALS: Readonly<Record<Refusal['reason'], (paths: string) => string>> = {
+  ignored: (paths) =>
+    `its schema ignores or replaces ${paths}, which cannot be removed safely. Leave it out, let the schema check it without a fallback, or reshape the data in the handler.`,
+  unstable: (paths) =>
+    `a handler would get another value for ${paths}. Pass the value in the data, or generate it in the handler. A default works if it is valid input and no transform moves it.`,
+  'too-complex': () =>
+    `${MAX_RUNS} runs of its schema did not show which values it uses. Use a discriminated union instead of a plain one, or reshape the data in the handler.`,
+}
 
 const MAX_PATHS = 10
-/** An output with the current time differs only if the clock ticks between two runs, so another try can succeed. */
-const TRIES = 3
 
 /**
  * Validates an event's data after a JSON round trip, as the handler will receive it, and returns the JSON to store.
- * Throws `INVALID_EVENT` if the data does not match the schema.
+ * Throws `INVALID_EVENT` if the data does not match the schema, or cannot be stored safely.
  */
-export type DataCheck = () => Promise<string>
+export type DataCheck = () => Promise<StoredData>
 
 /**
  * Returns a function that validates an event's data, or undefined if there is nothing to check. The event's schema
@@ -58,17 +62,20 @@ export function prepareCheck(event: NewEvent, data: DataText, path: string): Dat
   return schema && (() => applySchema(schema, data, path))
 }
 
-async function applySchema(schema: StandardSchema, data: DataText, path: string, triesLeft = TRIES): Promise<string> {
-  const stored = await dataToStore(schema, data.dataText, await outputOf(schema, data, path))
-  if (stored !== undefined) return stored
+async function applySchema(schema: StandardSchema, data: DataText, path: string): Promise<StoredData> {
+  const result = await dataToStore(schema, data.dataText, await outputOf(schema, data, path))
+  if ('storedText' in result) return result
 
-  const unread = await findUnread(schema, data.dataText)
-  if (unread.length === 0) return data.dataText
-  if (triesLeft > 1) return applySchema(schema, data, path, triesLeft - 1)
-
-  const paths = new Set(unread.map((one) => one.replace(/\[\d+\]/g, '[…]')))
-  const message = `${path}.data has properties that its schema does not name: ${[...paths].slice(0, MAX_PATHS).join(', ')}. ${UNPROVEN}`
+  const paths = [...new Set(result.paths.map(loggedPath))].slice(0, MAX_PATHS)
+  const message = `${path}.data cannot be stored: ${REFUSALS[result.reason](paths.join(', '))}`
   throw new OutboxError('INVALID_EVENT', message, { details: { path: `${path}.data` } })
+}
+
+/** Names can be customer data. So only the last one is kept, if it looks like a field: `data[…].passwordHash`. */
+function loggedPath(path: string): string {
+  const dot = path.lastIndexOf('.')
+  const end = dot > 0 && FIELD_NAME.test(path.slice(dot + 1)) ? dot : path.length
+  return hideNames(path.slice(0, end)).replace(/\[\d+\]/g, '[…]') + path.slice(end)
 }
 
 async function outputOf(schema: StandardSchema, { dataText, converted }: DataText, path: string): Promise<unknown> {

@@ -1,0 +1,62 @@
+import { isObject } from '../../base/members.ts'
+import { memberPath } from '../json.ts'
+
+/** A value in an event's data: the data itself, a property or an item. */
+export type Place = {
+  readonly parent?: Place
+  readonly name: string
+  readonly value: unknown
+  /** For example, `data.lines[3].sku`. */
+  readonly path: string
+  /** The same for all items of a list or record: `data.lines[].sku`. */
+  readonly column: string
+  /** The innermost such item: `data.lines[3]`. */
+  readonly item: string
+}
+
+/** Names can be data too, as in a record of user ids. This tells the usual names of fields from most of those. */
+export const FIELD_NAME = /^[A-Za-z_]{1,40}$/
+/** In an object with more properties than this, such names count as the keys of a record. */
+const RECORD_SIZE = { fieldNames: 200, otherNames: 16 }
+
+/** Returns the places of `members`, which are in the object or array at `parent`, or could be added to it. */
+export function placesAt(parent: Place, members: unknown = parent.value): Place[] {
+  return Object.entries(isObject(members) ? members : {}).map(([name, value], _, { length }) => {
+    const path = pathIn(members, parent.path, name)
+    const isItem = Array.isArray(members) || length > RECORD_SIZE[FIELD_NAME.test(name) ? 'fieldNames' : 'otherNames']
+    const column = isItem ? `${parent.column}[]` : memberPath(parent.column, name)
+    return { parent, name, value, path, column, item: isItem ? path : parent.item }
+  })
+}
+
+export const pathIn = (owner: unknown, path: string, name: string): string =>
+  Array.isArray(owner) ? `${path}[${name}]` : memberPath(path, name)
+
+/** Returns a path and those around it: `data`, `data.lines` and `data.lines[3]`. */
+export const pathsTo = (path: string): string[] =>
+  Array.from(path.matchAll(/[.[]|$/g), ({ index }) => path.slice(0, index))
+
+export const placesIn = (place: Place): Place[] => placesAt(place).flatMap((member) => [member, ...placesIn(member)])
+
+/** Returns the single values at or inside a place. An empty object or array counts as one. */
+export function leavesIn(place: Place): Place[] {
+  const members = placesAt(place)
+  return members.length === 0 ? [place] : members.flatMap(leavesIn)
+}
+
+/** Describes the property to put at a place. Undefined removes it. */
+export type Edit = (place: Place) => PropertyDescriptor | undefined
+
+/** Parses the data, and edits it at these places. */
+export function edited(dataText: string, places: readonly Place[], edit: Edit): unknown {
+  const holder = { data: JSON.parse(dataText) }
+  // `Object` returns a spare owner if an earlier edit has removed the real one.
+  const ownerOf = ({ parent }: Place): object => (parent ? Object(Reflect.get(ownerOf(parent), parent.name)) : holder)
+
+  for (const place of places) {
+    const property = edit(place)
+    if (property === undefined) Reflect.deleteProperty(ownerOf(place), place.name)
+    else Reflect.defineProperty(ownerOf(place), place.name, { enumerable: true, configurable: true, ...property })
+  }
+  return holder.data
+}
