@@ -2,20 +2,9 @@ import { systemClock } from '../../base/clock.ts'
 import { jsonText } from '../json.ts'
 import type { Comparison } from './compare.ts'
 import { declarationOf } from './declared-properties.ts'
-import { type Edit, edited, leavesIn, type Place, pathsTo, placesIn } from './places.ts'
-import {
-  isSame,
-  isValid,
-  nonsense,
-  passing,
-  put,
-  type Run,
-  remove,
-  run,
-  similar,
-  type Trial,
-  waitForTick,
-} from './trial.ts'
+import { type Edit, edited, nonsense, put, remove, similar } from './edits.ts'
+import { leavesIn, type Place, pathsTo, placesIn } from './places.ts'
+import { isSame, isValid, passing, type Run, run, type Trial, waitForTick } from './trial.ts'
 
 /** A random default can seem to depend on another property by chance, but hardly this many times in a row. */
 const ROUNDS = 6
@@ -30,16 +19,11 @@ export async function findDefaults(trial: Trial, root: Place, { added, missing }
 
   // A constant that is declared without a default comes from a transform. A time in seconds only seems constant.
   const optional = places.filter((place) => declarationOf(trial.schema, place) === 'no-default')
-  places = without(
-    places,
-    await findConstant(
-      trial,
-      optional.filter(({ value }) => !looksLikeTime(value)),
-    ),
-  )
+  const timeless = optional.filter(({ value }) => !looksLikeTime(value))
+  places = without(places, await findConstant(trial, timeless))
 
-  // A default is not taken from another property.
-  let taken = places
+  // No part of a default is taken from another property.
+  let taken = places.flatMap(leavesIn)
   for (let round = 0; round < ROUNDS && taken.length > 0; round++)
     taken = await findConstant(trial, await findDependent(trial, taken, root, missing))
   places = await passing(trial, without(places, taken), ownValue, isValid)
@@ -47,9 +31,7 @@ export async function findDefaults(trial: Trial, root: Place, { added, missing }
 
   // As input, it comes back unchanged, and the schema does not put it back over another value.
   places = without(places, changedBy(await run(trial, places, ownValue), places))
-  const overwritten = await passing(withDefaults(trial, places), places.flatMap(leavesIn), similar, isSame)
-  const paths = new Set(overwritten.flatMap(({ path }) => pathsTo(path)))
-  return places.filter(({ path }) => !paths.has(path))
+  return without(places, await passing(withDefaults(trial, places), places.flatMap(leavesIn), similar, isSame))
 }
 
 export const withDefaults = (trial: Trial, defaults: Place[]): Trial =>
@@ -64,7 +46,12 @@ export function looksLikeTime(value: unknown): boolean {
 const ownValue: Edit = ({ value }) => put(structuredClone(value))
 const entryOf = ({ name, value }: Place): string => JSON.stringify([name, value])
 const hasDeclaredDefault = ({ schema }: Trial, place: Place): boolean => declarationOf(schema, place) === 'default'
-const without = (places: Place[], others: Place[]): Place[] => [...new Set(places).difference(new Set(others))]
+
+/** Leaves out the places that are among `others`, or contain one of them. */
+function without(places: Place[], others: Place[]): Place[] {
+  const paths = new Set(others.flatMap(({ path }) => pathsTo(path)))
+  return places.filter(({ path }) => !paths.has(path))
+}
 
 function asJson(place: Place): Place[] {
   try {
@@ -85,10 +72,10 @@ async function findConstant(trial: Trial, places: Place[]): Promise<Place[]> {
   return without(places, changedBy(await run(trial), places))
 }
 
-/** Finds the added properties that change with a missing property, or with one that has their name or value. */
+/** Finds the added values that change with a missing property, or with one that has their name or value. */
 async function findDependent(trial: Trial, added: Place[], root: Place, missing: Place[]): Promise<Place[]> {
   const names = new Set(added.map(({ name }) => name))
-  const values = new Set(added.flatMap(leavesIn).map(({ value }) => value))
+  const values = new Set(added.map(({ value }) => value))
   const sources = placesIn(root).filter(({ name, value }) => names.has(name) || values.has(value))
 
   const runs = missing.length === 0 ? [] : [await run(trial, missing, nonsense)]

@@ -43,20 +43,3 @@ export function leavesIn(place: Place): Place[] {
   const members = placesAt(place)
   return members.length === 0 ? [place] : members.flatMap(leavesIn)
 }
-
-/** Describes the property to put at a place. Undefined removes it. */
-export type Edit = (place: Place) => PropertyDescriptor | undefined
-
-/** Parses the data, and edits it at these places. */
-export function edited(dataText: string, places: readonly Place[], edit: Edit): unknown {
-  const holder = { data: JSON.parse(dataText) }
-  // `Object` returns a spare owner if an earlier edit has removed the real one.
-  const ownerOf = ({ parent }: Place): object => (parent ? Object(Reflect.get(ownerOf(parent), parent.name)) : holder)
-
-  for (const place of places) {
-    const property = edit(place)
-    if (property === undefined) Reflect.deleteProperty(ownerOf(place), place.name)
-    else Reflect.defineProperty(ownerOf(place), place.name, { enumerable: true, configurable: true, ...property })
-  }
-  return holder.data
-}

@@ -1,9 +1,11 @@
 import { systemClock } from '../../base/clock.ts'
+import { isObject } from '../../base/members.ts'
 import type { StandardSchema } from '../standard-schema.ts'
 import { agrees, type Comparison, canHide, compare } from './compare.ts'
 import { findDefaults, looksLikeTime, withDefaults } from './defaults.ts'
-import { edited, type Place, pathsTo } from './places.ts'
-import { findIgnored, isSame, isValid, passing, remove, run, type Trial, waitForTick } from './trial.ts'
+import { edited, remove } from './edits.ts'
+import { type Place, pathsTo } from './places.ts'
+import { findIgnored, isSame, isValid, passing, run, type Trial, waitForTick } from './trial.ts'
 
 /** `keptText` is `storedText` without the defaults, which can differ in a retry. */
 export type StoredData = { readonly storedText: string; readonly keptText: string }
@@ -35,7 +37,7 @@ export async function dataToStore(
 
   // 3. Remove what the schema strips. If it reshapes the data, remove nothing: what seems stripped may be renamed.
   const isReshaped = found.isReshaped || defaults.length < found.added.length
-  const stripped = isReshaped ? [] : await findStripped(withDefaults(given, defaults), found, defaults)
+  const stripped = isReshaped ? [] : await findStripped(given, found, defaults)
   const keptText = stripped.length === 0 ? dataText : JSON.stringify(edited(dataText, stripped, remove))
   const stored = withDefaults({ ...given, dataText: keptText }, defaults)
 
@@ -53,14 +55,17 @@ export async function dataToStore(
 }
 
 async function findStripped(trial: Trial, { missing, replacements }: Comparison, defaults: Place[]): Promise<Place[]> {
-  const ignored = await findIgnored(trial, missing)
+  const ignored = await findIgnored(withDefaults(trial, defaults), missing)
 
   // An equal output proves nothing if a value may be hidden in it, or may have become a default. Then the schema must not
   // even read the property.
-  const values = new Set(defaults.map(({ value }) => value))
-  const isInDoubt = canHide(replacements) || ignored.some(({ value }) => values.has(value))
+  const values = new Set(defaults.map(({ value }) => likenessOf(value)))
+  const isInDoubt = canHide(replacements) || ignored.some(({ value }) => values.has(likenessOf(value)))
   return isInDoubt ? passing(trial, ignored, () => ({ get: failRun }), isValid) : ignored
 }
+
+/** All objects count as alike, because a renamed one can have gained defaults. */
+const likenessOf = (value: unknown): unknown => (isObject(value) && !Array.isArray(value) ? Object : value)
 
 function failRun(): never {
   throw new Error('the schema has read the property')

@@ -2,7 +2,8 @@ import { systemClock } from '../../base/clock.ts'
 import { issuePath } from '../define-event.ts'
 import type { StandardSchema } from '../standard-schema.ts'
 import { differences } from './compare.ts'
-import { type Edit, edited, type Place, pathsTo } from './places.ts'
+import { type Edit, edited, nonsense, opposite, remove } from './edits.ts'
+import { type Place, pathsTo } from './places.ts'
 
 /** Data to run a schema on, and the output of its first run. All trials of one event share `runs`. */
 export type Trial = { schema: StandardSchema; dataText: string; output: unknown; runs: { left: number } }
@@ -11,21 +12,6 @@ export type Run = { readonly isValid: boolean; readonly changes: ReadonlyMap<str
 
 export const isValid = (run: Run): boolean => run.isValid
 export const isSame = (run: Run): boolean => run.isValid && run.changes.size === 0
-
-export const put = (value: unknown): PropertyDescriptor => ({ value, writable: true })
-export const remove: Edit = () => undefined
-/** A value that hardly any schema accepts. It carries its path, so that it is recognized elsewhere in an output. */
-export const nonsense: Edit = ({ path }) => put([[null, { path }]])
-/** Another value of the same type, which most schemas accept. */
-export const similar: Edit = ({ value }) => {
-  if (typeof value === 'string') return put(`x${value}`)
-  return put(typeof value === 'number' ? value + 1 : !value)
-}
-/** A falsy value for a truthy one, and the other way round. */
-const opposite: Edit = ({ value }) => {
-  if (typeof value === 'string' || value === null) return put(value ? '' : 'x')
-  return put(typeof value === 'number' ? Number(!value) : !value)
-}
 
 /** Runs the schema on the data, edited at these places. The data is invalid if it throws, or no runs are left. */
 export async function run(trial: Trial, places: readonly Place[] = [], edit: Edit = remove): Promise<Run> {

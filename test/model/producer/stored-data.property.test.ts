@@ -1,130 +1,115 @@
-import { randomUUID } from 'node:crypto'
-import { gunzipSync } from 'node:zlib'
-import { type Type, type } from 'arktype'
 import fc from 'fast-check'
-import * as v from 'valibot'
-import { expect, it } from 'vitest'
-import { z } from 'zod'
+import { describe, expect, it } from 'vitest'
 import { type StandardSchema, validateData } from '../../../src/event/define-event.ts'
-import { createOutbox, defineEvent } from '../../../src/index.ts'
+import { storedOrRefused } from '../../support/setups/stored-event.ts'
 import { runs } from '../runs.ts'
+import { LIBRARIES } from './schema-libraries.ts'
+import { COUNT, cases, type Leaf, Masked, type Mix, mapValues, type Properties, type Shape } from './schema-shapes.ts'
 
-/** A schema in no library's words. An `id` has a generated default, and a `count` a constant one. */
-type Shape =
-  | { readonly kind: 'text' | 'date' | 'id' | 'count' }
-  | { readonly kind: 'list'; readonly item: Shape }
-  | { readonly kind: 'object'; readonly fields: Readonly<Record<string, Shape>>; readonly change: Change }
+const LEAVES: readonly Leaf[] = ['text', 'trimmed', 'date', 'choice', 'optional', 'unknown', 'count', 'fallback']
+const RESHAPINGS = ['lowerCase', 'rename', 'wrap', 'addToken', 'filter', 'sort'] as const
 
-type Change = keyof typeof CHANGES
-type Properties = Record<string, unknown>
+const EVERYDAY: Mix = { leaves: [...LEAVES, 'id'], changes: ['instance', 'copy'], isMessy: true }
+const RESHAPING: Mix = {
+  leaves: ['text', 'trimmed', 'date', 'choice', 'optional', 'count'],
+  changes: RESHAPINGS,
+  isMessy: false,
+}
+const HOSTILE: Mix = { ...EVERYDAY, changes: [...EVERYDAY.changes, ...RESHAPINGS, 'bReplacesA', 'hide'] }
 
-const CHANGES = {
-  none: undefined,
-  rename: (all: Properties) => Object.fromEntries(Object.entries(all).map(([name, value]) => [`new_${name}`, value])),
-  wrap: (all: Properties) => ({ all }),
-  addToken: (all: Properties) => ({ ...all, token: 'SECRET' }),
+/**
+ * Returns what a reader without the schema must find: each declared value as it was given, and nothing else except a
+ * default in its own place. Unless `needsDefaults`, a default may be absent.
+ */
+function expected(shape: Shape, given: unknown, stored: unknown, needsDefaults: boolean): unknown {
+  const member = (inner: Shape, name: string | number): unknown =>
+    expected(inner, Object(given)[name], Object(stored)[name], needsDefaults)
+
+  switch (shape.kind) {
+    case 'object':
+      return Object.fromEntries(Object.entries(shape.fields).map(([name, field]) => [name, member(field, name)]))
+    case 'list':
+      return (given as unknown[]).map((_, n) => member(shape.item, n))
+    case 'record':
+      return Object.fromEntries(Object.keys(Object(given)).map((name) => [name, member(shape.item, name)]))
+    case 'union':
+      return expected(Object(given).kind === 'left' ? shape.left : shape.right, given, stored, needsDefaults)
+    case 'before':
+    case 'after':
+      return expected(
+        shape.change === 'lowerCase' ? withGivenNames(shape.inner, given) : shape.inner,
+        given,
+        stored,
+        needsDefaults,
+      )
+    default:
+      if (given !== undefined || (stored === undefined && !needsDefaults)) return given
+      if (shape.kind === 'id') return expect.stringMatching(/^[0-9a-f-]{36}$/)
+      return shape.kind === 'count' ? COUNT : undefined
+  }
 }
 
-/** A default is stored by its place in the output, so ids stand only where no transform moves them. */
-function shapes(depth: number, isInPlace: boolean): fc.Arbitrary<Shape> {
-  const leaf = fc.constantFrom<Shape>(
-    { kind: 'text' },
-    { kind: 'date' },
-    { kind: 'count' },
-    ...(isInPlace ? [{ kind: 'id' } as const] : []),
-  )
-  return fc.constantFrom<Change>('none', 'none', 'rename', 'wrap', 'addToken').chain((change) => {
-    const keepsPlaces = change === 'none' || change === 'addToken'
-    const inner = depth === 0 ? [] : [shapes(depth - 1, isInPlace && keepsPlaces)]
-    const lists = inner.map((one) => one.map((item): Shape => ({ kind: 'list', item })))
-    const field = fc.oneof(
-      leaf.filter(({ kind }) => keepsPlaces || kind !== 'id'),
-      ...inner,
-      ...lists,
-    )
-    const fields = fc.dictionary(fc.constantFrom('a', 'b', 'c'), field, { minKeys: 1, noNullPrototype: true })
-    return fields.map((all): Shape => ({ kind: 'object', fields: all, change }))
-  })
+/** The data has names in upper case, and a default has the name that the schema declares. */
+function withGivenNames(object: Shape, given: unknown): Shape {
+  const nameOf = (name: string): string => (name.toUpperCase() in Object(given) ? name.toUpperCase() : name)
+  const fields = Object.entries<Shape>(Object(object).fields).map(([name, field]) => [nameOf(name), field])
+  return { kind: 'object', fields: Object.fromEntries(fields) }
 }
 
-function dataOf(shape: Shape): fc.Arbitrary<unknown> {
-  if (shape.kind === 'list') return fc.array(dataOf(shape.item), { maxLength: 3 })
-  if (shape.kind === 'date') return fc.constant('2027-01-15T08:00:00.000Z')
-  if (shape.kind === 'count') return fc.constantFrom(undefined, 0, 7)
-  if (shape.kind !== 'object') return fc.constantFrom('x', shape.kind === 'id' ? undefined : 'y')
-  const undeclared = fc.constantFrom<unknown>(undefined, 'SECRET', { a: 'SECRET' }, ['SECRET'])
-  return fc.record({ ...mapFields(shape.fields, dataOf), hash: undeclared }, { noNullPrototype: true })
+/** A generated id that only a masked output has cannot be seen, so it is left out. */
+function revealed(value: unknown, isMasked = false): unknown {
+  if (value instanceof Masked) return revealed(value.reveal(), true)
+  if (typeof value === 'string' && isMasked && value.length === 36) return 'an id'
+  if (typeof value !== 'object' || value === null || value instanceof Date) return value
+  return mapValues(value as Properties, (member) => revealed(member, isMasked))
 }
 
-function mapFields<Value>(fields: Readonly<Record<string, Shape>>, map: (shape: Shape) => Value) {
-  return Object.fromEntries(Object.entries(fields).map(([name, shape]) => [name, map(shape)]))
-}
+/** Checks each write that is not refused, and returns the share of the refused ones. */
+async function refusedShare(build: (shape: Shape) => StandardSchema, mix: Mix, count: number): Promise<number> {
+  const options = runs(count)
+  let refused = 0
 
-const toDate = (text: string): Date => new Date(text)
-
-function zodOf(shape: Shape): z.ZodType {
-  if (shape.kind === 'list') return z.array(zodOf(shape.item))
-  if (shape.kind === 'date') return z.string().transform(toDate)
-  if (shape.kind === 'count') return z.number().default(0)
-  if (shape.kind === 'id') return z.string().default(() => randomUUID())
-  if (shape.kind !== 'object') return z.string()
-  const object = z.object(mapFields(shape.fields, zodOf))
-  const change = CHANGES[shape.change]
-  return change ? object.transform(change) : object
-}
-
-function valibotOf(shape: Shape): v.GenericSchema {
-  if (shape.kind === 'list') return v.array(valibotOf(shape.item))
-  if (shape.kind === 'date') return v.pipe(v.string(), v.transform(toDate))
-  if (shape.kind === 'count') return v.optional(v.number(), 0)
-  if (shape.kind === 'id') return v.optional(v.string(), () => randomUUID())
-  if (shape.kind !== 'object') return v.string()
-  const object = v.object(mapFields(shape.fields, valibotOf))
-  const change = CHANGES[shape.change]
-  return change ? v.pipe(object, v.transform(change)) : object
-}
-
-function arkOf(shape: Shape): unknown {
-  if (shape.kind === 'list') return (arkOf(shape.item) as Type).array()
-  if (shape.kind === 'date') return type('string').pipe(toDate)
-  if (shape.kind === 'count') return 'number = 0'
-  if (shape.kind === 'id') return ['string', '=', () => randomUUID()]
-  if (shape.kind !== 'object') return 'string'
-  const object = type.raw({ '+': 'delete', ...mapFields(shape.fields, arkOf) })
-  const change = CHANGES[shape.change]
-  return change ? object.pipe((all) => change(all as Properties)) : object
-}
-
-const cases = shapes(2, true).chain((shape) => fc.tuple(fc.constant(shape), dataOf(shape)))
-
-it.each<[string, (shape: Shape) => unknown, number]>([
-  ['Zod', zodOf, 200],
-  ['Valibot', valibotOf, 200],
-  ['ArkType', arkOf, 30],
-])('with %s, the handler gets what the schema gave the producer, and nothing stripped is stored', (_, build, count) => {
-  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })
-
-  const property = fc.asyncProperty(cases, async ([shape, data]) => {
-    const schema = build(shape) as StandardSchema
-    const results: unknown[] = []
+  const property = fc.asyncProperty(cases(mix), async ([shape, data]) => {
+    const schema = build(shape)
+    const outputs: unknown[] = []
     const validate = async (value: unknown) => {
       const result = await schema['~standard'].validate(value)
-      results.push(Reflect.get(result, 'value'))
+      outputs.push(Reflect.get(result, 'value'))
       return result
     }
-    const { create } = defineEvent({ type: 't', schema: { '~standard': { ...schema['~standard'], validate } } })
+    const { version, vendor, jsonSchema } = Object(schema['~standard'])
+    const standard = { version, vendor, jsonSchema, validate }
+    const stored = await storedOrRefused({ '~standard': standard }, data)
+    if (typeof stored === 'string') {
+      expect(stored).not.toContain('SECRET')
+      refused += 1
+      return
+    }
 
-    let body = ''
-    await outbox.transact({
-      events: [create({ source: 'shop', data })],
-      send: async ({ TransactItems }) => {
-        const stored = Object(TransactItems[0]).Put.Item.body
-        body = typeof stored === 'string' ? stored : gunzipSync(stored).toString()
-      },
-    })
-
-    expect(body).not.toMatch(/SECRET|"hash"/)
-    expect(await validateData({ schema }, JSON.parse(body).data)).toEqual({ ok: true, value: results[0] })
+    expect(stored).toEqual(expected(shape, data, stored, mix === EVERYDAY))
+    expect(revealed(await validateData({ schema }, stored))).toEqual(revealed({ ok: true, value: outputs[0] }))
   })
-  return fc.assert(property, runs(count))
+  await fc.assert(property, options)
+  return refused / options.numRuns
+}
+
+// ArkType takes long to compile a schema.
+describe.each([
+  ['Zod', 300],
+  ['Valibot', 300],
+  ['ArkType', 40],
+] as const)('with %s', (library, count) => {
+  const build = LIBRARIES[library]
+
+  it('an everyday schema stores its defaults and no extra property, and refuses less than 1 %', async () => {
+    expect(await refusedShare(build, EVERYDAY, count)).toBeLessThan(0.01)
+  })
+
+  it('a schema that reshapes stores clean data as given, and refuses less than 1 %', async () => {
+    expect(await refusedShare(build, RESHAPING, count)).toBeLessThan(0.01)
+  })
+
+  it('any schema stores nothing false, all that was declared and nothing stripped, or refuses', async () => {
+    await refusedShare(build, HOSTILE, count)
+  })
 })

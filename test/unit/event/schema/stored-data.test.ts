@@ -64,7 +64,7 @@ describe('a schema that filters or sorts a list', () => {
 describe('a value that a transform takes from another property', () => {
   const zod = (floor: z.ZodType) => z.object({ street: z.string(), floor })
   const valibot = (floor: v.GenericSchema) => v.object({ street: v.string(), floor })
-  const useBilling = (all: { billing: unknown }) => ({ ...all, shipping: all.billing })
+  const useBilling = <All extends { billing: unknown }>(all: All): All => ({ ...all, shipping: all.billing })
   const number = v.optional(v.number())
 
   it.each<[string, StandardSchema, unknown]>([
@@ -210,6 +210,14 @@ describe('a renamed field', () => {
       expect(await storedOrRefused(schema, { old: 'a' })).toEqual(ignores('data.old'))
       expect(await storedOrRefused(schema, { old: 'b' })).toEqual({ old: 'b' })
     }
+  })
+
+  it('keeps its name if it is an object that gains a generated default', async () => {
+    const user = z.object({ id: z.string().default(() => randomUUID()), name: z.string().optional() })
+    const schema = z.preprocess((all: Properties) => ({ user: all['user'] ?? all['old'] }), z.object({ user }))
+    expect(await storedOrRefused(schema, { old: { name: 'Ada' } })).toEqual(differsIn('data[…].id'))
+    expect(await storedOrRefused(schema, { old: {} })).toEqual(ignores('data.old'))
+    expect(await storedOrRefused(schema, { old: { id: 'a' } })).toEqual({ old: { id: 'a' } })
   })
 
   it('is stored if a `preprocess` converts it into a declared property', async () => {

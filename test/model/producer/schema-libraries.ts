@@ -1,0 +1,116 @@
+import { randomUUID } from 'node:crypto'
+import { type Type, type } from 'arktype'
+import * as v from 'valibot'
+import { z } from 'zod'
+import type { StandardSchema } from '../../../src/event/define-event.ts'
+import { CHANGES, COUNT, FALLBACK, type Leaf, mapValues, type Shape } from './schema-shapes.ts'
+
+type Transform = (value: unknown) => unknown
+
+/** How a library spells each part of a shape. */
+type Library<Part> = {
+  readonly leaves: Readonly<Record<Leaf | 'left' | 'right', Part>>
+  readonly object: (fields: Record<string, Part>) => Part
+  readonly list: (item: Part) => Part
+  readonly record: (item: Part) => Part
+  readonly union: (left: Part, right: Part) => Part
+  readonly before: (inner: Part, change: Transform) => Part
+  readonly after: (inner: Part, change: Transform) => Part
+}
+
+function build<Part>(library: Library<Part>, shape: Shape): Part {
+  const part = (inner: Shape): Part => build(library, inner)
+  switch (shape.kind) {
+    case 'object':
+      return library.object(mapValues(shape.fields, part))
+    case 'list':
+    case 'record':
+      return library[shape.kind](part(shape.item))
+    case 'union':
+      return library.union(part(shape.left), part(shape.right))
+    case 'before':
+    case 'after':
+      return library[shape.kind](part(shape.inner), CHANGES[shape.change])
+    default:
+      return library.leaves[shape.kind]
+  }
+}
+
+const toDate = (text: unknown): Date => new Date(String(text))
+const newId = (): string => randomUUID()
+
+const ZOD: Library<z.ZodType> = {
+  leaves: {
+    text: z.string(),
+    trimmed: z.string().trim(),
+    date: z.coerce.date(),
+    choice: z.enum(['up', 'down']),
+    optional: z.string().optional(),
+    unknown: z.unknown(),
+    count: z.number().default(COUNT),
+    id: z.string().default(newId),
+    fallback: z.number().catch(FALLBACK),
+    left: z.literal('left'),
+    right: z.literal('right'),
+  },
+  object: (fields) => z.object(fields),
+  list: (item) => z.array(item),
+  record: (item) => z.record(z.string(), item),
+  union: (left, right) => z.union([left, right]),
+  before: (inner, change) => z.preprocess(change, inner),
+  after: (inner, change) => inner.transform(change),
+}
+
+const VALIBOT: Library<v.GenericSchema> = {
+  leaves: {
+    text: v.string(),
+    trimmed: v.pipe(v.string(), v.trim()),
+    date: v.pipe(
+      v.string(),
+      v.transform((text) => toDate(text)),
+    ),
+    choice: v.picklist(['up', 'down']),
+    optional: v.optional(v.string()),
+    unknown: v.unknown(),
+    count: v.optional(v.number(), COUNT),
+    id: v.optional(v.string(), newId),
+    fallback: v.fallback(v.number(), FALLBACK),
+    left: v.literal('left'),
+    right: v.literal('right'),
+  },
+  object: (fields) => v.object(fields),
+  list: (item) => v.array(item),
+  record: (item) => v.record(v.string(), item),
+  union: (left, right) => v.union([left, right]),
+  before: (inner, change) => v.pipe(v.unknown(), v.transform(change), inner),
+  after: (inner, change) => v.pipe(inner, v.transform(change)),
+}
+
+const ark = (definition: unknown): Type => type.raw(definition) as Type
+const ARKTYPE: Library<unknown> = {
+  leaves: {
+    text: 'string',
+    trimmed: 'string.trim',
+    date: type('string').pipe(toDate),
+    choice: "'up' | 'down'",
+    optional: 'string?',
+    unknown: 'unknown',
+    count: `number = ${COUNT}`,
+    id: ['string', '=', newId],
+    fallback: type('unknown').pipe((value) => (typeof value === 'number' ? value : FALLBACK)),
+    left: "'left'",
+    right: "'right'",
+  },
+  object: (fields) => ark({ '+': 'delete', ...fields }),
+  list: (item) => ark(item).array(),
+  record: (item) => ark({ '[string]': item }),
+  union: (left, right) => ark([left, '|', right]),
+  before: (inner, change) => type('unknown').pipe((value) => change(value), ark(inner)),
+  after: (inner, change) => ark(inner).pipe((value) => change(value)),
+}
+
+export const LIBRARIES = {
+  Zod: (shape) => build(ZOD, shape),
+  Valibot: (shape) => build(VALIBOT, shape),
+  ArkType: (shape) => ark(build(ARKTYPE, shape)),
+} satisfies Record<string, (shape: Shape) => StandardSchema>
