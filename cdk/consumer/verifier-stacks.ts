@@ -1,19 +1,37 @@
 import { Stack } from 'aws-cdk-lib'
+import type { IGrantable, IPrincipal } from 'aws-cdk-lib/aws-iam'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IConstruct } from 'constructs'
 import { sharedWeakMap } from '../shared-state.ts'
 import { topLevelStack } from '../stacks.ts'
 
-const stacks = sharedWeakMap<IConstruct, Set<string>>('verifier-stacks')
+/* A verifier learns from a consumer's SSM parameter whether it was granted the ledger, so that it need not try. */
 
-/** Records that this verifier was granted the consumer's ledger. */
-export function noteVerifier(consumer: IConstruct, verifier: IConstruct): void {
-  const stack = topLevelStack(Stack.of(verifier))
-  if (stack !== topLevelStack(Stack.of(consumer)))
-    stacks.set(consumer, (stacks.get(consumer) ?? new Set<string>()).add(stack.stackName))
+/** The verifiers of each top-level stack. */
+const verifiers = sharedWeakMap<Stack, readonly IFunction[]>('verifiers')
+/** Who may read each consumer's ledger as a verifier does. */
+const readers = sharedWeakMap<IConstruct, readonly IPrincipal[]>('ledger-readers')
+
+const stackOf = (construct: IConstruct): Stack => topLevelStack(Stack.of(construct))
+
+export function registerVerifier(verifier: IFunction): void {
+  const stack = stackOf(verifier)
+  verifiers.set(stack, [...(verifiers.get(stack) ?? []), verifier])
 }
 
-/** The names of the other stacks whose verifiers may read the consumer's ledger, or undefined if there are none. */
+export function noteLedgerGrant(consumer: IConstruct, { grantPrincipal }: IGrantable): void {
+  readers.set(consumer, [...(readers.get(consumer) ?? []), grantPrincipal])
+}
+
+/** The value of `verifierStacks` in the consumer's SSM parameter. */
 export function verifierStacksOf(consumer: IConstruct): readonly string[] | undefined {
-  const names = stacks.get(consumer)
-  return names && [...names]
+  const own = stackOf(consumer)
+  const isGranted = ({ grantPrincipal }: IFunction): boolean => readers.get(consumer)?.includes(grantPrincipal) === true
+  const granted = consumer.node.root.node
+    .findAll()
+    .filter((one) => Stack.isStack(one))
+    .filter((stack) => verifiers.get(stack)?.some(isGranted))
+
+  const isDefault = granted.every((stack) => stack === own) && (granted.length > 0 || !verifiers.has(own))
+  return isDefault ? undefined : granted.map(({ stackName }) => stackName)
 }

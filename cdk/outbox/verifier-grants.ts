@@ -5,7 +5,7 @@ import type { Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
-import { noteVerifier } from '../consumer/verifier-stacks.ts'
+import { noteLedgerGrant } from '../consumer/verifier-stacks.ts'
 import { dependsOn } from '../dependencies.ts'
 import { ACTIONS, grantActions } from '../grants.ts'
 import { INLINE_LIMITS, MANAGED_CHARACTERS, MAX_MANAGED } from '../operator-policies.ts'
@@ -62,7 +62,7 @@ function grantAll(grants: Grants, consumers: readonly OutboxConsumer[]): void {
 
   for (const consumer of [...dependent, ...others]) {
     granted.add(consumer)
-    noteVerifier(consumer, verifier)
+    noteLedgerGrant(consumer, verifier)
     if (isDependent(consumer, verifier)) grantInConsumerStack(grants, consumer)
     else grantInVerifierStack(grants, consumer)
   }

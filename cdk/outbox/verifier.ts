@@ -7,8 +7,9 @@ import type { Schedule } from 'aws-cdk-lib/aws-scheduler'
 import type { Construct } from 'constructs'
 import { VERIFIER } from '../../src/deployment/deployed-settings.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
-import { VERIFIER_PK } from '../../src/table/definition.ts'
+import { OUTBOX_TABLE, VERIFIER_PK } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
+import { registerVerifier } from '../consumer/verifier-stacks.ts'
 import { ACTIONS, grantOnTable } from '../grants.ts'
 import { grantParameters } from '../operator-grants.ts'
 import { createBundledFunction, type FunctionOptions } from './bundled-function.ts'
@@ -49,8 +50,14 @@ export function createVerifier(
   // Do not retry a failed run, because the next scheduled run resumes from the last checkpoint.
   handler.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
 
+  registerVerifier(handler)
   grantParameters(outbox, handler)
-  grantOnTable(table, handler, { actions: ACTIONS.verify, key: ACTIONS.writeKey })
+  grantOnTable(table, handler, {
+    actions: ACTIONS.verify,
+    index: OUTBOX_TABLE.index,
+
+    key: ACTIONS.writeKey,
+  })
   Grant.addToPrincipal({
     grantee: handler,
     actions: [...ACTIONS.storeResult],

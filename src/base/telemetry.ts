@@ -100,14 +100,18 @@ export const METRICS = {
   deadRowsTotal: { name: 'DeadRows', unit: 'Count', gauge: true },
   // Metrics of the verifier
   /**
-   * The number of problems that the daily check for lost events has found: events that a handler should have finished
-   * but has not, plus checks that could not be performed. Not reported if the daily check has not completed for two
-   * days.
+   * The lost events that the daily check has found: a handler should have finished them, but has not. Not reported if
+   * the daily check has not completed for two days.
    */
   unverified: { name: 'Unverified', unit: 'Count', gauge: true },
   /**
-   * The groups that wait behind a dead letter, in all consumers that the verifier checks. With more than 5,000 dead
-   * letters and parked events, it is a lower bound.
+   * The things that the verifier could not check, such as a ledger that it may not read, or a source whose events have
+   * waited for a worker for six hours.
+   */
+  unchecked: { name: 'Unchecked', unit: 'Count', gauge: true },
+  /**
+   * The groups that wait behind a dead letter, in all consumers that the verifier checks. A redriven group does not
+   * count while it drains. With more than 5,000 dead letters and parked events, it is a lower bound.
    */
   heldGroups: { name: 'HeldGroups', unit: 'Count', gauge: true },
   // Metrics of a consumer

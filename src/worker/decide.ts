@@ -8,6 +8,8 @@ import { isDueAt } from '../table/row.ts'
 const SOON_MS = 250
 /** A wait up to this length is not worth a write, unless it has to correct another process's write. */
 export const SHORT_WAIT_MS = 5000
+/** The row of a handler that writes pages gets a new `due` this often, or `verify` would take its worker for stopped. */
+export const OLDEST_DUE_MS = 3_600_000
 /** The wait of a held group. It only has to be longer than any two leases, so that the later rows do not end it. */
 const HELD_MS = 86_400_000
 
@@ -65,7 +67,8 @@ export function decideRow(facts: RowFacts): { readonly status: 'accepted' | 'ref
 
   const due = Math.max(now + SOON_MS, isDueNow ? now : Math.min(...retries.map(({ due }) => due)))
   const isHealthy = !isDueNow && retries.every(({ because }) => because === 'turn' || because === 'page')
-  if (isOwner && isHealthy && due <= now + SHORT_WAIT_MS)
+  const needsNewDue = waitsFor('page') && (facts.row.due ?? now) <= now - OLDEST_DUE_MS
+  if (isOwner && isHealthy && !needsNewDue && due <= now + SHORT_WAIT_MS)
     return { status: 'waits', due, write: 'at-shutdown', isStall: false }
 
   const isPaused = !isDueNow && !isOwner && retries.every(({ because }) => because === 'pause')

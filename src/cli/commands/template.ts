@@ -162,9 +162,6 @@ function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string
   return hash.digest('hex').slice(0, 16)
 }
 
-/** This part of the outbox's SSM parameter is all that differs between the default and `verify: true`. */
-const BY_DEFAULT = String.raw`,\"verifiesByDefault\":true`
-
 /** Builds the template, and the package's zip files keyed by file name. The user builds those of the consumers. */
 async function render(
   consumers: readonly TemplateConsumer[],
@@ -175,7 +172,7 @@ async function render(
   const verify = wanted ?? (consumers.length > 0 || written.routes.length === 0)
   const folder = builtFolder()
   const text = await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8')
-  const whole: Template = JSON.parse(wanted ? text.replace(BY_DEFAULT, '') : text)
+  const whole: Template = JSON.parse(text)
   const built = ownFunctions ? withoutFunction(whole) : whole
 
   const codeOf = (name: string) => zipFunction(join(folder, name))

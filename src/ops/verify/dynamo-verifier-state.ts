@@ -7,8 +7,17 @@ import { readVerifierItem, VERIFIER_FORMAT } from '../store/dynamo-verifier-item
 import type { CheckedSystem } from '../system.ts'
 import { createPageWriter, readPages, releasePages } from './dynamo-loss-pages.ts'
 import type { Findings } from './findings.ts'
+import type { OverdueRow } from './idle-workers.ts'
 import type { VerifyPass } from './pass.ts'
 import type { RecordedLosses } from './recorded-losses.ts'
+
+/** What was already known when a scan began, and so is no reason for another early scan. */
+export type ScanReasons = {
+  /** The sources that had overdue rows for workers. */
+  readonly lateSources: readonly string[]
+  /** The entries of `unchecked` about ledgers that seemed readable again. */
+  readonly denials: readonly string[]
+}
 
 /** The verifier's persistent state. Each Region has its own. Times are in epoch milliseconds. */
 export type VerifierState = {
@@ -24,7 +33,13 @@ export type VerifierState = {
     readonly sawHold?: true
     readonly began: number
     readonly ended: number
+    /** What the run could not check. Later invocations keep it up to date. */
     readonly unchecked: readonly string[]
+    /** The sources that have rows of workers. */
+    readonly workerSources?: readonly string[]
+    /** One row for each source in `unchecked` whose workers have stopped. */
+    readonly idle?: readonly OverdueRow[]
+    readonly reasons?: ScanReasons | undefined
     /** The names of the consumers that were known during that run. */
     readonly consumers: readonly string[]
     /**
@@ -35,7 +50,9 @@ export type VerifierState = {
     readonly sight?: string | undefined
   }
   /** The checkpoint of the run in progress, and the new lost events that it has found. */
-  readonly running?: { readonly pass: VerifyPass; readonly found: RecordedLosses } | undefined
+  readonly running?:
+    | { readonly pass: VerifyPass; readonly found: RecordedLosses; readonly reasons?: ScanReasons }
+    | undefined
   /**
    * Who last ran `verify --accept`, when and why. An accepted loss is normally recorded in the ledger too. But if the
    * verifier only counted the event without its id, or its consumer was removed, this is the only record.

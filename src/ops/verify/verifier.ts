@@ -11,6 +11,7 @@ import {
 } from './dynamo-verifier-state.ts'
 import { type Findings, findingsOf, MAX_EVENTS } from './findings.ts'
 import { countLookedUp } from './format-findings.ts'
+import { idleRows, newWorkerWatch } from './idle-workers.ts'
 import { beginPass, continuePass } from './pass.ts'
 import {
   collectLosses,
@@ -23,6 +24,7 @@ import {
   recheckLosses,
   totalOf,
 } from './recorded-losses.ts'
+import { accessFingerprint, updateGaps } from './stored-gaps.ts'
 
 /*
  * The verifier scans for lost events once a day. A scan can take many invocations, so its state is stored:
@@ -34,9 +36,9 @@ import {
  * Each invocation counts the held groups, and then takes these steps:
  *
  *   1. Recheck the listed losses in the ledgers, and drop those that are resolved.
- *   2. Begin a scan, if one is due and none is running.
+ *   2. Update what the last scan could not check. Begin a scan, if one is due and none is running.
  *   3. Continue the scan until the deadline, and save a checkpoint every minute.
- *   4. Once the scan is complete, add what it has found to `losses`.
+ *   4. Once the scan is complete, add what it has found to `losses`, and repeat step 2.
  */
 
 export type VerifierRun = {
@@ -79,9 +81,8 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   const { clock } = system
   const initial = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
 
-  // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
-  // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
-  // team, which has granted no access.
+  // A denied ledger matters only if the outbox sends directly to that consumer's queue. The events of a consumer behind
+  // an event bus cannot be checked anyway.
   const context = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const check = { ...context, until }
 
@@ -110,18 +111,22 @@ async function recheckAndBeginScan(check: VerifyContext, state: VerifierState): 
   // stays on, whatever the rest would show.
   const enough = isNewDay && running === undefined ? MAX_LISTED_LOSSES : MAX_EVENTS
   const { open: remaining } = await recheckLosses(check, losses.listed, enough)
-  const rechecked = { ...state, losses: { ...losses, listed: remaining }, running }
-  if (running !== undefined) return rechecked
 
   // Resolved losses suggest a repair. The counted ones have no ids to recheck, so only a scan can show that they are
   // resolved too. It cannot see those whose outbox rows have expired.
   const wereSomeResolved = remaining.length < losses.listed.length
   const mayClearCounted = wereSomeResolved && losses.counted.some((counted) => !hasExpired(counted, now))
-  // The last scan skipped checks, and the consumers or IAM permissions have changed since.
-  const mayCheckMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
 
-  const isScanDue = isNewDay || mayClearCounted || mayCheckMore
-  return isScanDue ? { ...rechecked, running: { pass: beginPass(now), found: noLosses() } } : rechecked
+  const rechecked = { ...state, losses: { ...losses, listed: remaining } }
+  return beginScanIfDue(check, rechecked, isNewDay || mayClearCounted)
+}
+
+/** Step 2. `isDue` is true if a scan is due whatever the gaps are. */
+async function beginScanIfDue(check: VerifyContext, state: VerifierState, isDue: boolean): Promise<VerifierState> {
+  const { last, isScanDue, reasons } = await updateGaps(check, state.last)
+  const updated = { ...state, ...(last && { last }) }
+  if (state.running !== undefined || !(isDue || isScanDue)) return updated
+  return { ...updated, running: { pass: beginPass(check.times().now), found: noLosses(), reasons } }
 }
 
 /** Step 3, up to one checkpoint. Returns undefined if another process has written the state in the meantime. */
@@ -166,30 +171,37 @@ function continueScan(
  * the alarm. If the deadline comes before one is confirmed, the scan stays `running` for the next invocation to
  * conclude.
  */
-async function concludeScan(check: VerifyContext, state: VerifierState, { pass, found }: Scan): Promise<VerifierState> {
+async function concludeScan(check: VerifyContext, state: VerifierState, scan: Scan): Promise<VerifierState> {
+  const { pass, found } = scan
   const findings = findingsOf(pass.tally)
   const wasDenied = findings.unchecked !== undefined && Boolean(findings.unknownBecause?.denied)
   const merged = mergeLosses(check, state.losses, found, wasDenied)
-  const last = { ...summaryOf(check, findings, pass.began), ...(pass.sawHold && { sawHold: pass.sawHold }) }
+  const last = summaryOf(check, findings, scan)
 
   const { open: remaining, isUndecided } = await recheckLosses(check, merged.listed, MAX_EVENTS)
-  if (!isUndecided)
-    return { ...state, losses: { listed: remaining, counted: merged.counted }, last, running: undefined }
+  // A grant may have arrived during the scan, and its denial must not raise the alarm now.
+  const concluded = { ...state, losses: { listed: remaining, counted: merged.counted }, last, running: undefined }
+  if (!isUndecided) return last.unchecked.length > 0 ? beginScanIfDue(check, concluded, false) : concluded
 
   // The recheck reached only resolved losses. Drop them, so that the next invocation gets further.
   const unreached = new Set(remaining)
   const resolved = new Set(merged.listed.filter((loss) => !unreached.has(loss)))
-  return { ...state, losses: without(state.losses, resolved), running: { pass, found: without(found, resolved) } }
+  return { ...state, losses: without(state.losses, resolved), running: { ...scan, found: without(found, resolved) } }
 }
 
 function without(losses: RecordedLosses, resolved: ReadonlySet<RecordedLoss>): RecordedLosses {
   return { ...losses, listed: losses.listed.filter((loss) => !resolved.has(loss)) }
 }
 
-function summaryOf(check: VerifyContext, findings: Findings, began: number): NonNullable<VerifierState['last']> {
+function summaryOf(
+  check: VerifyContext,
+  findings: Findings,
+  { pass, reasons }: Scan,
+): NonNullable<VerifierState['last']> {
   const { checked, waiting, unknown, unchecked = [] } = findings
+  const { workers = newWorkerWatch() } = pass
   return {
-    began,
+    began: pass.began,
     ended: check.times().now,
     checked,
     lookedUp: countLookedUp(findings),
@@ -198,22 +210,18 @@ function summaryOf(check: VerifyContext, findings: Findings, began: number): Non
     unchecked,
     consumers: check.recipients.all.map(({ name }) => name),
     sight: accessFingerprint(check),
+    workerSources: workers.sources.map(({ source }) => source),
+    idle: idleRows(workers),
+    reasons,
+    ...(pass.sawHold && { sawHold: pass.sawHold }),
   }
-}
-
-/** Changes when a consumer is added or removed, when its number of manifests changes, or when IAM access changes. */
-function accessFingerprint({ recipients }: VerifyContext): string {
-  return recipients.all
-    .map(({ name, unknown, manifests }) => `${name} ${unknown ?? manifests.length}`)
-    .sort()
-    .join()
 }
 
 function reportOf(state: VerifierState, holds: HoldCount, now: number): VerifierReport {
   const { losses, last, running } = state
   const unchecked = last?.unchecked ?? []
   // Only the daily scan reads all dead letters, so it may know of a hold that the count has not reached.
-  const heldGroups = Math.max(holds.groups, !holds.isWhole && last?.sawHold ? 1 : 0)
+  const heldGroups = Math.max(holds.groups, holds.mayBeMore && last?.sawHold ? 1 : 0)
   return { unaccounted: totalOf(losses), unchecked, heldGroups, seen: running?.pass.seen, isLate: isLate(state, now) }
 }
 

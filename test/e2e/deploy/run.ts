@@ -159,18 +159,10 @@ async function checkAssumptions(): Promise<string> {
   return `${statements.length} shapes, each where its condition holds and where it fails`
 }
 
-/**
- * A verifier that runs beside other stacks finds their consumers, and tries whether it may read their ledgers. The stacks
- * of one team begin with the same color.
- */
-const PROBES_OTHER_LEDGER =
-  /dynamodb:(?:DescribeTable|Query) \S+assumed-role\/(Blue|Green|(?!Blue|Green)\w+-)\S*Verifier\S* \S+:table\/(?!\1)\S*Ledger/
-
 /** The emulator writes down which permissions the functions used, and which of them they lacked. */
 async function checkPermissions(log: string): Promise<string> {
   const lines = (await readFile(log, 'utf8')).match(/^IAM (allowed|refused) .*assumed-role.*$/gm) ?? []
-  const isIntended = (line: string): boolean =>
-    (line.includes('sqs:SendMessage') && line.includes(DENIAL_STACK)) || PROBES_OTHER_LEDGER.test(line)
+  const isIntended = (line: string): boolean => line.includes('sqs:SendMessage') && line.includes(DENIAL_STACK)
   assert.deepEqual(
     lines.filter((line) => line.startsWith('IAM refused') && !isIntended(line)),
     [],

@@ -5,7 +5,12 @@ import { Vpc } from 'aws-cdk-lib/aws-ec2'
 import { type Policy, PolicyStatement, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
-import { SqsDestination, TransactionalOutbox, type TransactionalOutboxProps } from '../../../cdk/index.ts'
+import {
+  OutboxConsumer,
+  SqsDestination,
+  TransactionalOutbox,
+  type TransactionalOutboxProps,
+} from '../../../cdk/index.ts'
 import { createApp, resourceOf, someFunction, textOf } from '../../support/cdk/cdk.ts'
 
 const env = { account: '111111111111', region: 'eu-central-1' }
@@ -204,7 +209,7 @@ it('looking for cycles leaves lazy values and policy statements open to later as
   expect(JSON.stringify(template.toJSON())).toContain('sqs:*:*:late')
 })
 
-it("a consumer's parameter names the other stacks whose verifiers may read its ledger", () => {
+it("a consumer's parameter names the stacks whose verifiers may read its ledger", () => {
   const app = createApp()
   const shop = new Stack(app, 'Shop', { env })
   const far = new Stack(new Stage(app, 'Other'), 'Far', { env })
@@ -214,10 +219,17 @@ it("a consumer's parameter names the other stacks whose verifiers may read its l
   const mail = new Stack(app, 'Mail', { env })
   outbox.addConsumer('Granted', { handler: someFunction(mail) })
   outbox.addRoute({ to: new SqsDestination(new Queue(shop, 'Own')) })
+  const unrouted = (stack: Stack, id: string) =>
+    new OutboxConsumer(stack, id, { handler: someFunction(stack, `${id}Function`) })
+  unrouted(shop, 'Stranger')
+  for (const consumer of [unrouted(shop, 'Subscriber'), unrouted(mail, 'Listener')])
+    consumer.grantVerify(outbox.verifier?.role as Role)
 
   const storedBy = (stack: Stack, id: string): string =>
     textOf(resourceOf(Template.fromStack(stack), 'AWS::SSM::Parameter', `${id}Parameter`).Properties['Value'])
-  expect(storedBy(shop, 'Outbox')).toContain('"verifiesByDefault":true')
+  expect(storedBy(shop, 'Stranger')).toContain('"verifierStacks":[]')
+  expect(storedBy(shop, 'Subscriber')).not.toContain('verifierStacks')
+  expect(storedBy(mail, 'Listener')).toContain('"verifierStacks":["Shop"]')
   expect(storedBy(mail, 'Granted')).toContain('"verifierStacks":["Shop"]')
   expect(storedBy(shop, 'Near')).not.toContain('verifierStacks')
   expect(storedBy(far, 'Staged')).not.toContain('verifierStacks')

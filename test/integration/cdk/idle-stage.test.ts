@@ -25,12 +25,12 @@ const settings = (template: ReturnType<typeof stage>) => ({
   ).length,
 })
 
-it('an idle outbox without metrics, alarms and dashboard costs $1.31 a month, instead of $7.31', async () => {
+it('an idle outbox without metrics, alarms and dashboard costs $1.31 a month, instead of $7.71', async () => {
   const price = (props: object) => perMonth({ wiring: wiringOf(stage(props).toJSON()['Resources']) }, 0, 15)
   const [idle, usual] = [await price(IDLE), await price({})]
   expect(idle.parts).toMatchObject({ dashboard: 0, metrics: 0, alarms: 0 })
   expect(idle.total).toBeCloseTo(1.31, 1)
-  expect(usual.total).toBeCloseTo(7.31, 1)
+  expect(usual.total).toBeCloseTo(7.71, 1)
 })
 
 it('the manual has the price of `causes: true`, for the outbox and for each consumer', async () => {

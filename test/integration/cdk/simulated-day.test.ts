@@ -3,16 +3,17 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { retryLater } from '../../../src/consumer/index.ts'
-import { runVerifier } from '../../../src/ops/verify/verifier.ts'
+import { runVerifier, type VerifierReport } from '../../../src/ops/verify/verifier.ts'
 import { createApp, resourcesOf, someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { type Alarm, consumerAlarm, goesOff, type Periods } from '../../support/cdk/queue-alarms.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const PERIOD = 5 * MINUTE
 
 /** The alarms of README's stack that watch a consumer's queue, its function, and the verifier's result. */
-const WATCHED = /(OldestMessage|QueueFilling|NewDeadLetters|HandlerErrors|Unverified)$/
+const WATCHED = /(OldestMessage|QueueFilling|NewDeadLetters|HandlerErrors|Unverified|Unchecked|HeldGroups)$/
 const ALARMS = Object.entries(
   resourcesOf(
     synthesise((stack) => {
@@ -26,6 +27,16 @@ const ALARMS = Object.entries(
       ?.slice(1)
       .map((name) => [name, Properties as Alarm] as const) ?? [],
 )
+
+/** One datapoint of the verifier's metrics, whose period is 15 minutes. */
+const metricsOf = ({ unaccounted, unchecked, heldGroups }: VerifierReport): Periods[number] => ({
+  Unverified: unaccounted,
+  Unchecked: unchecked.length,
+  HeldGroups: heldGroups,
+})
+
+const firingOn = (periods: Periods): readonly string[] =>
+  ALARMS.filter(([, alarm]) => goesOff(alarm, periods)).map(([name]) => name)
 
 /**
  * What Lambda runs: the consumer, a function that throws at start-up, or another one that reports no failure. After an
@@ -65,12 +76,13 @@ async function simulate(ms: number, script: (world: World, minute: number) => Pr
 
   const start = clock.now()
   const periods: Periods[number][] = []
+  const reports: Periods[number][] = []
   const fired: Record<string, number> = {}
   for (let at = 0; at < ms; at += PERIOD) {
     await script(world, at / MINUTE)
     const Errors = await invokeUntil(start + at + PERIOD)
     const check = { until: clock.now() + 9 * MINUTE, queueUrls: [queue.url] }
-    const report = at % (15 * MINUTE) === 0 ? await runVerifier(shop.direct, check) : undefined
+    if (at % (15 * MINUTE) === 0) reports.push(metricsOf(await runVerifier(shop.direct, check)))
 
     const { visible, invisible: inFlight } = queue.depth()
     const unfinished = [...writtenAt].filter(([key]) => visible + inFlight > 0 && !shop.done.includes(`pay ${key}`))
@@ -79,23 +91,59 @@ async function simulate(ms: number, script: (world: World, minute: number) => Pr
       ApproximateAgeOfOldestMessage: Math.max(0, ...unfinished.map(([, since]) => (clock.now() - since) / 1000)),
       ApproximateNumberOfMessagesNotVisible: inFlight,
       NumberOfMessagesSent: deadLetters.depth().visible,
-      Unverified: report && report.unaccounted + report.unchecked.length,
     })
-    for (const [name, alarm] of ALARMS) if (goesOff(alarm, periods)) fired[name] ??= at / MINUTE
+    for (const name of [...firingOn(periods), ...firingOn(reports)]) fired[name] ??= at / MINUTE
   }
   return { fired, shop }
 }
 
-it('a healthy day with retries and deployments fires no alarm', async () => {
-  expect(ALARMS).toHaveLength(5)
-  const { fired, shop } = await simulate(DAY + HOUR, async ({ shop, write }, minute) => {
+it('a healthy week with retries and deployments fires no alarm', async () => {
+  expect(ALARMS).toHaveLength(7)
+  const { fired, shop } = await simulate(7 * DAY + HOUR, async ({ shop, write }, minute) => {
     shop.handle = (run) => run.event.key?.startsWith('flaky') && run.ctx.attempt < 5 && fail(run)
     if (minute % 30 === 0) await write(`${minute % 120 === 0 ? 'flaky' : 'plain'}-${minute}`, `g${minute % 7}`)
     if (minute % 240 === 5) shop.deploy({ names: minute % 480 === 5 ? ['pay', 'mail'] : ['pay'] })
   })
 
-  expect(shop.runs.length - shop.done.length).toBeGreaterThan(40)
+  expect(shop.runs.length - shop.done.length).toBeGreaterThan(280)
   expect(fired).toEqual({})
+})
+
+it('a week of a worker that is many hours behind fires no alarm, and its end fires Unchecked', async () => {
+  const world = openWiredWorkers()
+  const { clock, system } = world
+  const slow = world.handler('mail', async ({ data }, { attempt }) => {
+    await clock.sleep(10 * MINUTE)
+    if (Number(data) % 10 === 0 && attempt < 3) throw new Error('try again')
+  })
+  const start = () => world.start([slow], { concurrency: 1, leaseSeconds: 900, idleSeconds: 600 })
+  const writeBurst = () =>
+    world.write(
+      ...Array.from({ length: 60 }, (_, data) => ({ data, ...(data % 2 === 0 && { group: `g${data % 6}` }) })),
+    )
+  const reports: Periods[number][] = []
+  const watch = async (ms: number): Promise<readonly string[]> => {
+    const fired = new Set<string>()
+    for (const end = clock.now() + ms; clock.now() < end; await world.pass(15 * MINUTE)) {
+      reports.push(metricsOf(await world.answered(runVerifier(system, { until: clock.now() + MINUTE, queueUrls: [] }))))
+      for (const name of firingOn(reports)) fired.add(name)
+    }
+    return [...fired]
+  }
+
+  for (let day = 0; day < 7; day++) {
+    const worker = start()
+    await writeBurst()
+    expect(await watch(8 * HOUR)).toEqual([])
+    expect(world.waiting()).toBeGreaterThan(10)
+    expect(await watch(16 * HOUR)).toEqual([])
+    expect(world.waiting()).toBe(0)
+    await worker.stop()
+  }
+
+  await writeBurst()
+  expect(await watch(6 * HOUR)).toEqual([])
+  expect(await watch(HOUR)).toEqual(['Unchecked'])
 })
 
 it.each(['is purged', 'is read by the wrong function'])(

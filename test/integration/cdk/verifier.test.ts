@@ -9,7 +9,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createVerifier } from '../../../functions/runtime/create-verifier.ts'
 import { VERIFIER } from '../../../src/deployment/deployed-settings.ts'
-import { redrive } from '../../../src/ops/index.ts'
+import { type OutboxSystem, redrive } from '../../../src/ops/index.ts'
+import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import {
   createApp,
   permissionsOf,
@@ -21,7 +22,7 @@ import {
   textOf,
 } from '../../support/cdk/cdk.ts'
 import { neededFor, resourceName } from '../../support/cdk/policies.ts'
-import { DAY } from '../../support/durations.ts'
+import { DAY, HOUR } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { through } from '../../support/faults/through.ts'
 import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
@@ -35,12 +36,15 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a scheduled `verify` function and four alarms, without changing other resources', () => {
+  it('adds a scheduled `verify` function and five alarms, and changes only the dashboard', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
-    expect(after).toMatchObject(before)
+    const dashboard = Object.keys(before).find((id) => id.startsWith('OutboxDashboard')) ?? ''
+    expect(after).toMatchObject({ ...before, [dashboard]: expect.anything() })
+    expect(JSON.stringify(after[dashboard])).toMatch(/Verifier.*Unverified.*Unchecked/)
     const added = Object.keys(after).filter((id) => !(id in before))
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
+      'OutboxAlarmsUnchecked',
       'OutboxAlarmsVerifierLate',
       'OutboxAlarmsHeldGroups',
       'OutboxAlarmsUntracedRows',
@@ -109,6 +113,15 @@ describe('TransactionalOutbox with `verify: true`', () => {
   })
 })
 
+function writeForWorker({
+  dynamo: client,
+  outboxTable: tableName,
+  clock,
+}: Required<Pick<OutboxSystem, 'dynamo' | 'outboxTable' | 'clock'>>): Promise<unknown> {
+  const outbox = createOutbox({ client, tableName, clock, delivery: 'worker' })
+  return outbox.transact({ events: [{ source: 'jobs', type: 'job.added', data: {} }] })
+}
+
 describe('the scheduled Lambda function that runs `verify`', () => {
   const statements = statementsIn(resourceOf(template, 'AWS::IAM::Policy', 'OutboxVerifierRoleDefaultPolicy'))
   const granted = statements.flatMap(({ Action, Resource, Condition }) =>
@@ -124,16 +137,19 @@ describe('the scheduled Lambda function that runs `verify`', () => {
    * Creates the verifier with DynamoDB and SSM clients that deny every request that its synthesized IAM policy does not
    * allow.
    */
-  async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send(), mayBeUnmet = false) {
+  async function openFunction(around?: Parameters<typeof through>[1]) {
     const world = await startSystemWithVerifier()
     const { outboxTable, consumers, sqs, clock } = world.system
     const ids = { [outboxTable]: 'OutboxTable', [world.ledger.tableName]: 'OutboxShopLedger' }
     const used = new Set<string>()
+    const denied: string[] = []
     const authorize = (request: string, input: object): void => {
       for (const needed of neededFor(request, input, (name) => ids[name] ?? name)) {
         const { pk } = Object(Object(input).Key)
-        if (!granted.some(({ permission, keys }) => permission === needed && (keys?.includes(pk?.S) ?? true)))
+        if (!granted.some(({ permission, keys }) => permission === needed && (keys?.includes(pk?.S) ?? true))) {
+          denied.push(needed)
           throw awsError('AccessDeniedException')
+        }
         used.add(needed)
       }
     }
@@ -141,9 +157,9 @@ describe('the scheduled Lambda function that runs `verify`', () => {
       world.system.dynamo,
       async ({ name, input }, send) => {
         authorize(`dynamodb:${name}`, input)
-        return around({ name, input }, send)
+        return around ? around({ name, input }, send) : send()
       },
-      { mayBeUnmet },
+      { mayBeUnmet: around === undefined },
     )
     const parameters = [
       { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues: [world.queue.url] },
@@ -153,6 +169,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
         handler: 'other',
         ...consumers[0],
         name: 'other',
+        stack: 'AnotherApp',
         ledgerTable: 'other',
         queueUrl: world.queue.url.replace('shop', 'other'),
       },
@@ -177,7 +194,9 @@ describe('the scheduled Lambda function that runs `verify`', () => {
       await handler({}, { getRemainingTimeInMillis: () => ms } as Context)
       return /"Unverified":(\d+)/.exec(written.mock.calls.join())?.[1]
     }
-    return { world, parameters, used, invoke }
+    /** The value of the `Unchecked` metric in the last invocation. */
+    const unchecked = (): string | undefined => /"Unchecked":(\d+)/.exec(written.mock.calls.join())?.[1]
+    return { world, parameters, used, denied, invoke, unchecked }
   }
 
   it('is granted exactly the IAM permissions needed to detect lost events', async () => {
@@ -190,7 +209,10 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     await redrive(world.system, { by: 'ann', select: { handler: 'shop/pay' } })
     await world.lose({ key: 'lost' })
     world.skip(DAY + LATER)
-    expect(await invoke()).toBe('2')
+    // The GSI is queried only if the outbox has workers.
+    await writeForWorker(world.system)
+    world.skip(DAY)
+    expect([await invoke(), await invoke()]).toEqual(['2', '2'])
     const all = granted.map(({ permission }) => permission).filter((one) => !one.startsWith('logs:'))
     expect([...used].sort()).toEqual(all.sort())
     const writes = granted.filter(({ permission }) => permission.includes('UpdateItem'))
@@ -228,24 +250,48 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     expect(await invoke()).toBe('0')
   })
 
+  it.each([{ stack: 'Stack' }, { stack: 'AnotherApp' }])(
+    'reports a denied ledger that the outbox sends to as unchecked, and not as a loss: %j',
+    async (place) => {
+      const { world, parameters, invoke, unchecked } = await openFunction()
+      expect([await invoke(), unchecked()]).toEqual(['0', '0'])
+
+      const queueUrl = world.queue.url.replace('shop', 'other')
+      Object.assign(parameters[0] ?? {}, { queues: [world.queue.url, queueUrl] })
+      Object.assign(parameters[2] ?? {}, place)
+      expect([await invoke(), unchecked()]).toEqual(['0', '1'])
+      expect(JSON.stringify((await world.status()).concerns)).toContain('could not check the events of other')
+
+      await world.lose({ key: 'lost' })
+      world.skip(DAY)
+      expect([await invoke(), unchecked()]).toEqual(['1', '1'])
+    },
+  )
+
   it.each([
-    { byDefault: true, stack: 'Stack', metric: '1' },
-    { byDefault: true, stack: 'Other', metric: '0' },
-    { byDefault: true, stack: 'Other', verifierStacks: ['Third', 'Stack'], metric: '1' },
-    { byDefault: true, stack: 'Other', verifierStacks: ['Third'], metric: '0' },
-    { byDefault: false, stack: 'Other', metric: '1' },
-  ])('counts a denied ledger only if someone has asked this verifier to check it: %j', async (plan) => {
-    const { byDefault, stack, verifierStacks, metric } = plan
-    const { world, parameters, invoke } = await openFunction()
-    Object.assign(parameters[0] ?? {}, byDefault && { verifiesByDefault: true })
-    Object.assign(parameters[1] ?? {}, { stack, verifierStacks, ledgerTable: 'in-another-app' })
-    expect(await invoke()).toBe(metric)
-    expect(JSON.stringify((await world.status()).concerns)).toContain('in-another-app')
+    { stack: 'AnotherApp', isRead: false },
+    { stack: 'AnotherApp', verifierStacks: ['Third'], isRead: false },
+    { stack: 'Stack', verifierStacks: [], isRead: false },
+    { stack: 'Stack', isRead: true },
+    { stack: 'Other', verifierStacks: ['Third', 'Stack'], isRead: true },
+  ])('reads the ledger of a consumer without a route only if its app has granted it: %j', async (plan) => {
+    const { parameters, denied, invoke, unchecked } = await openFunction()
+    Object.assign(parameters[2] ?? {}, plan)
+    expect([await invoke(), unchecked()]).toEqual(['0', '0'])
+    expect(denied.length > 0).toBe(plan.isRead)
+  })
+
+  it('reports a stopped worker as unchecked', async () => {
+    const { world, invoke, unchecked } = await openFunction()
+    await writeForWorker(world.system)
+    world.skip(5 * HOUR)
+    expect([await invoke(), unchecked()]).toEqual(['0', '0'])
+    world.skip(2 * HOUR)
+    expect([await invoke(), unchecked()]).toEqual(['0', '1'])
   })
 
   it('still finds the losses of a consumer that it may read, although its parameter does not say so', async () => {
     const { world, parameters, invoke } = await openFunction()
-    Object.assign(parameters[0] ?? {}, { verifiesByDefault: true })
     Object.assign(parameters[1] ?? {}, { stack: 'Other' })
     await world.lose({ key: 'lost' })
     world.skip(LATER)
@@ -253,7 +299,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
   })
 
   it.each(['has had no event yet', 'does not exist'])("reports nothing if the outbox's consumer %s", async (state) => {
-    const { world, parameters, invoke } = await openFunction(undefined, true)
+    const { world, parameters, invoke } = await openFunction()
     const idleQueue = world.queue.url.replace('shop', 'idle')
     // With an empty ledger and another queue, the consumer has never run. The first event went to the user's own queue.
     const TableName = world.ledger.tableName
@@ -268,10 +314,8 @@ describe('the scheduled Lambda function that runs `verify`', () => {
     expect(await invoke()).toBe('0')
   })
 
-  it('adds 1 to the `Unverified` metric for an unreadable ledger table', async () => {
+  it("fails without the outbox's SSM parameter", async () => {
     const { parameters, invoke } = await openFunction()
-    Object.assign(parameters[1] ?? {}, { ledgerTable: 'not-granted' })
-    expect(await invoke()).toBe('1')
     parameters.shift()
     await expect(invoke()).rejects.toThrow(/No SSM parameter under \/dynamodb-outbox\/ names table/)
   })

@@ -69,15 +69,6 @@ it.each([
   expect(err).not.toContain('only from S3')
 })
 
-it.each([
-  [[], true],
-  [['--verify'], false],
-])('the verifier of a template with the flags %j tolerates an ungranted ledger: %s', async (flags, tolerates) => {
-  const { resources } = await write(flags)
-  expect(JSON.stringify(resources)).toContain('verifier.zip')
-  expect(JSON.stringify(resources).includes('verifiesByDefault')).toBe(tolerates)
-})
-
 it("the `template` command generates CloudFormation resources and routes for each consumer's source file", async () => {
   const { resources, outputs, err } = await write(SERVICES)
   expect(deployedRoutes(resources)).toEqual([

@@ -44,7 +44,6 @@ function normalize({ Resources, Outputs }: Template): Record<string, unknown> {
   return JSON.parse(JSON.stringify({ ...Resources, Outputs }), (key, value) => {
     // The props do not reach a consumer's own function and logs. Another test covers them.
     if (key === 'DependsOn' || /^Consumer(Function|Logs|RoleDefaultPolicy)/.test(key)) return undefined
-    if (typeof value === 'string') return value.replace(',"verifiesByDefault":true', '')
     if (key === 'Statement') return [...new Set(value.flatMap(split))].sort()
     if (value.Ref) return value.Ref === 'AWS::Region' ? REGION : `<${value.Ref}>`
     return value['Fn::GetAtt']?.join('.') ?? value['Fn::Join']?.[1].join(value['Fn::Join'][0]) ?? value

@@ -88,7 +88,7 @@ export function perMonth(setup: Setup, timersPerMinute: number, minutes = 120) {
     })
     const parts = {
       dashboard: wiring.dashboards * PRICES.dashboardMonth,
-      metrics: (side.metrics.size + 2 * Number(wiring.hasVerifier)) * PRICES.metricMonth,
+      metrics: (side.metrics.size + 3 * Number(wiring.hasVerifier)) * PRICES.metricMonth,
       alarms: wiring.alarms * PRICES.alarmMonth,
       polls: (sum(pollPrices) * POLLS_A_MINUTE * MONTH_MINUTES) / 1e6,
       work: (billOf(system) * MONTH_MINUTES) / minutes,

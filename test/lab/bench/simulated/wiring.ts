@@ -35,7 +35,7 @@ export type Wiring = {
   /** AWS bills each metric of an alarm. */
   readonly alarms: number
   readonly dashboards: number
-  /** The verifier is not simulated. Without events, it costs only its two metrics and its alarms, and about a cent. */
+  /** The verifier is not simulated. Without events, it costs only its three metrics and its alarms, and about a cent. */
   readonly hasVerifier: boolean
 }
 
