@@ -55,6 +55,7 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
           ...(table?.hasReplicas
             ? [{ metric: METRICS.replacedRows.name, of: outboxTable, unseen: 'events that lost their order' }]
             : []),
+          ...(has(METRICS.unverified.name, outboxTable) ? [uncheckedAlarm(outboxTable)] : []),
         ]),
     ...consumers.flatMap(consumerAlarms),
   ]
@@ -70,6 +71,11 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
       property: 'alarms: leave it out, or set it to a topic',
       command: `deploy the stack with alarms, or create an alarm on ${metric} yourself`,
     }))
+}
+
+/** An alarm on lost events is silent about those that the verifier could not check. */
+function uncheckedAlarm(of: string): ExpectedAlarm {
+  return { metric: METRICS.unchecked.name, of, unseen: 'events that the verifier could not check', advice: true }
 }
 
 function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts): readonly ExpectedAlarm[] {

@@ -596,6 +596,15 @@ describe('with a global table and internal relay queues, `doctor`', () => {
   })
 })
 
+it('`doctor` asks for an alarm on Unchecked beside one on Unverified', () => {
+  const findings = (...metrics: readonly string[]) => {
+    const added = metrics.map((metric) => alarm(metric, sound.names.outboxTable ?? ''))
+    return checkDeployment({ ...sound, alarms: [...sound.alarms, ...added] })
+  }
+  expect(findings('Unverified')).toMatchObject([{ advice: true, resource: expect.stringContaining('on Unchecked') }])
+  expect([findings(), findings('Unverified', 'Unchecked')]).toEqual([[], []])
+})
+
 it('`doctor` reports disabled metrics once, instead of reporting each missing alarm', () => {
   const sweeper = fn('sweeper', { ...sound.sweeper?.environment, POWERTOOLS_METRICS_DISABLED: 'true' })
   const problems = (drift: Partial<Deployment>) => checkDeployment({ ...sound, alarms: [], ...drift })
