@@ -126,8 +126,14 @@ function handlerFields(row: HandlerState): readonly Field[] {
     ['handler', name],
     ['  failed', failed],
     ['  status', `${state} since ${formatTime(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
-    ['  declined', isDeclined(row) ? '`when` was false, so the handler did not run' : undefined],
-    ['  runs', attempts === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
+    ['  declined', isDeclined(row) && !row.skippedFor ? '`when` was false, so the handler did not run' : undefined],
+    [
+      '  skipped',
+      isDeclined(row) && row.skippedFor
+        ? `${row.skippedFor.join(' and ')} had finished the event, so it did not run again under this name`
+        : undefined,
+    ],
+    ['  runs', attempts === 0 || runs === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
     ['  cursor', cursor, 'exact'],
     turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', formatTime(turn.at)],

@@ -54,6 +54,8 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
   const why = omitUndefined({ failure, thrown })
   switch (state) {
     case 'handled':
+      if (shownRow(row).declined && row.skippedFor)
+        return result(` without a run, because ${row.skippedFor.join(' and ')} had finished it`)
       if (shownRow(row).declined) return result(' without a run, because `when` was false')
       return result(ending?.threwAfterCommit ? ', but it threw after ctx.commit: this is not retried' : '')
     case 'discarded':

@@ -1,0 +1,181 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { errorName } from '../../base/errors.ts'
+import { sha256 } from '../../event/event.ts'
+import { toClosed } from '../claim/transitions.ts'
+import { type Item, type LedgerTable, manifestKey } from '../format/items.ts'
+import type { LedgerKey, LedgerRow } from '../format/ledger-row.ts'
+import { REFRESH_MS, type ReadAlong } from '../pauses/dynamo-pauses.ts'
+import { readItems, readRows } from '../store/dynamo-reads.ts'
+import { toSeconds, toUpdate, transact } from '../store/dynamo-transactions.ts'
+import { type LedgerUnavailable, unavailable, wasDenied } from '../store/unavailable.ts'
+import {
+  afterTakeover,
+  type ListedVersion,
+  listedSince,
+  mustTakeOver,
+  packVersions,
+  unpackVersions,
+  type Version,
+} from './version-list.ts'
+
+/*
+ * A consumer's role cannot query the manifests, so one item stores the list of `version-list.ts`. It is read in the
+ * request that reads the pauses, and written only at a takeover. It shares the partition `manifests`, but
+ * `readManifests` ignores it.
+ */
+
+/** What one process knows about the versions of its consumer or worker. */
+export type VersionWatch = {
+  readonly own: Version
+  /**
+   * Returns the list as it was last read with the pauses, and starts this version's takeover if that is due. The list
+   * is empty if IAM denies reading it.
+   */
+  readonly list: () => Promise<readonly ListedVersion[] | LedgerUnavailable>
+  /**
+   * Returns from when every process of the other versions knows of this one, in epoch milliseconds. It waits for a
+   * takeover that they need for this. It returns 0 if IAM denies that write, because waiting would not help.
+   */
+  readonly knownAt: () => Promise<number | LedgerUnavailable>
+  /** The takeover in progress. It never rejects. */
+  readonly writing: () => Promise<void> | undefined
+  readonly readRows: (keys: readonly LedgerKey[]) => Promise<readonly (LedgerRow | undefined)[] | LedgerUnavailable>
+  /** Marks an unfinished row as moved to the name `movedTo`, unless it has changed. Rejects if the request fails. */
+  readonly closeRow: (row: LedgerRow, movedTo: string) => Promise<unknown>
+}
+
+type WatchOptions = {
+  /** Names the queue or the source. */
+  readonly place: string
+  readonly own: Version
+  /** Set in tests and under `dev`, which must not wait. */
+  readonly isLocal: boolean
+}
+
+/** Returns the same watch for each call with one place and version. */
+export type WatchVersions = (options: WatchOptions) => VersionWatch
+
+/** The list is written only at a takeover, and one version may run for a long time. */
+const KEEP_SECONDS = 400 * 86_400
+/** How many times to try a takeover while other versions keep changing the list. */
+const MAX_TRIES = 3
+
+/**
+ * Counts the takeovers of each place. The versions of a test run in one process, so this can tell them at once what
+ * they would learn on AWS while the new version waits.
+ */
+const localTakeovers = new Map<string, number>()
+
+export function createVersionWatches(table: LedgerTable, readAlong: ReadAlong): WatchVersions {
+  const watches = new Map<string, VersionWatch>()
+  return (options) => {
+    const name = `${options.own.id} ${options.place}`
+    const watch = watches.get(name) ?? createWatch(table, readAlong, options)
+    watches.set(name, watch)
+    return watch
+  }
+}
+
+function createWatch(table: LedgerTable, readAlong: ReadAlong, { place, own, isLocal }: WatchOptions): VersionWatch {
+  const { client, tableName, clock } = table
+  const key = manifestKey(`versions ${sha256(place).slice(0, 32)}`)
+  const along = readAlong(key)
+  let lastAlong = along()
+  let stored: { readonly token: unknown; readonly list: readonly ListedVersion[] } | undefined
+  let takeoversSeen = localTakeovers.get(place)
+  let reading: Promise<LedgerUnavailable | undefined> | undefined
+  let writing: Promise<void> | undefined
+  let lastFailure: { readonly failure: LedgerUnavailable; readonly at: number } | undefined
+  /** When DynamoDB confirmed the takeover that made this version new. A slow write arrives after its `since`. */
+  let announcedAt = 0
+
+  const learn = ({ token, versions }: Item = {}): void => {
+    if (stored === undefined || stored.token !== token) stored = { token, list: unpackVersions(versions) }
+  }
+
+  const read = async (): Promise<LedgerUnavailable | undefined> => {
+    const takeovers = localTakeovers.get(place)
+    const answer = await readItems(table, [key]).catch(unavailable)
+    if ('status' in answer) return answer
+
+    learn(answer[0])
+    takeoversSeen = takeovers
+    return undefined
+  }
+
+  /** Returns false if another process has changed the list since it was read. */
+  const write = async (): Promise<boolean> => {
+    const now = clock.now()
+    const before = stored?.list ?? []
+    const next = { token: clock.id(), list: afterTakeover(before, own, now) }
+    const set = { token: next.token, versions: packVersions(next.list), expires: toSeconds(now) + KEEP_SECONDS }
+    try {
+      await client.send(new UpdateItemCommand(toUpdate(tableName, { key, set, expect: { token: stored?.token } })))
+    } catch (error) {
+      if (errorName(error) === 'ConditionalCheckFailedException') return false
+      throw error
+    }
+
+    stored = next
+    if (listedSince(before, own.id, now) === undefined) announcedAt = clock.now()
+    return true
+  }
+
+  const takeOver = async (): Promise<LedgerUnavailable | undefined> => {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const failure = (await write()) ? undefined : await read()
+      if (failure !== undefined || !mustTakeOver(stored?.list ?? [], own.id, clock.now())) return failure
+    }
+    return { status: 'unavailable', reason: 'ConditionalCheckFailedException' }
+  }
+
+  const startTakeover = (): void => {
+    const hasJustFailed = lastFailure !== undefined && clock.now() < lastFailure.at + REFRESH_MS
+    if (writing !== undefined || hasJustFailed || !mustTakeOver(stored?.list ?? [], own.id, clock.now())) return
+
+    writing = takeOver()
+      .catch(unavailable)
+      .then((failure) => {
+        lastFailure = failure && { failure, at: clock.now() }
+        writing = undefined
+        if (!isLocal || failure !== undefined) return
+
+        const takeovers = localTakeovers.get(place)
+        localTakeovers.set(place, (takeovers ?? 0) + 1)
+        if (takeoversSeen === takeovers) takeoversSeen = localTakeovers.get(place)
+      })
+  }
+
+  return {
+    own,
+    list: async () => {
+      const item = along()
+      if (item === 'denied') return []
+      if (item !== lastAlong) learn(item)
+      lastAlong = item
+
+      // The pauses can be older than this watch, if consumers share a ledger object or a function reads two queues.
+      if (stored === undefined || (isLocal && takeoversSeen !== localTakeovers.get(place))) {
+        reading ??= read().finally(() => (reading = undefined))
+        const failure = await reading
+        if (failure !== undefined) return wasDenied(failure) ? [] : failure
+      }
+
+      startTakeover()
+      return stored?.list ?? []
+    },
+    knownAt: async () => {
+      if (listedSince(stored?.list ?? [], own.id, clock.now()) === undefined) await writing
+      const now = clock.now()
+      const since = listedSince(stored?.list ?? [], own.id, now)
+      if (since === undefined) return lastFailure && !wasDenied(lastFailure.failure) ? lastFailure.failure : 0
+
+      // A writer whose clock is far ahead must not make this process wait for that long.
+      return isLocal || since > now + REFRESH_MS ? 0 : Math.max(since, announcedAt) + REFRESH_MS
+    },
+    writing: () => writing,
+    readRows: (keys) => readRows(table, keys).catch(unavailable),
+    closeRow: (row, movedTo) =>
+      transact(table, toClosed({ ...row, row }, { as: 'moved', now: clock.now(), set: { movedTo } })),
+  }
+}
