@@ -24,7 +24,7 @@ export type TypeRouter = {
    * change. That function also sends the consumer any events of those types that the router was holding back.
    */
   readonly add: (queue: Publisher) => (takes: Subscription) => Promise<void>
-  /** Returns the routes to give to the relay. Call it after adding all queues. */
+  /** Returns the routes to give to the relay. Call it after adding the first queue. */
   readonly routes: () => readonly Route[]
   /** Returns the events that neither a consumer nor one of the user's routes takes, oldest first. */
   readonly unhandled: () => readonly OutgoingMessage[]
@@ -149,7 +149,9 @@ export function createTypeRouter(
       ...limits,
       name,
       publish: (...request) => steps.run(() => publish(...request)),
-      forwardsTo: queues.flatMap(({ queueUrl }) => queueUrl ?? []),
+      get forwardsTo() {
+        return queues.flatMap(({ queueUrl }) => queueUrl ?? [])
+      },
       forwardedTo: ({ deduplicationId: id }) => [...(sent.get(id) ?? []), ...(wasKept.has(id) ? [forwarder] : [])],
     }
     return forwarder

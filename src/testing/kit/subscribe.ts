@@ -6,7 +6,7 @@ import type { FunctionOptions } from '../lambda/function.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Subscription } from '../type-router.ts'
 
-type Subscriber = {
+export type Subscriber = {
   readonly takes: Subscription
   readonly mapping: FunctionOptions & Watched
 }

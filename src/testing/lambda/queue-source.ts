@@ -47,7 +47,11 @@ export type QueueSettings = {
  * running invocations.
  * @opaque
  */
-export type QueueSource = Source & { readonly function: LocalFunction<SqsEvent> }
+export type QueueSource = Source & {
+  readonly function: LocalFunction<SqsEvent>
+  /** Starts no more invocations, as after a deployment. The running ones go on. */
+  readonly retire: () => void
+}
 
 type QueueSourceDependencies = {
   readonly clock: Clock
@@ -139,21 +143,32 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
   const finished = loop()
   const invocations = (): string[] => (inFlight.size === 0 ? [] : [`${inFlight.size} invocations of ${target.name}`])
 
+  const stopPolling = (): void => {
+    stopped.abort(new Error('the source was stopped'))
+    unsubscribe()
+    waker.wake()
+  }
+  let isRetired = false
+
   return {
     function: target,
+    retire: () => {
+      isRetired = true
+      stopPolling()
+    },
     pending: () => {
       const { visible, invisible, delayed } = queue.depth()
       const left = visible + invisible + (settings.awaitsDelayed === false ? 0 : delayed)
       const batches = invocations()
-      return left === 0 ? batches : [...batches, `${left} messages in ${queue.name} (${left - visible} of them hidden)`]
+      return left === 0 || isRetired
+        ? batches
+        : [...batches, `${left} messages in ${queue.name} (${left - visible} of them hidden)`]
     },
     running: invocations,
     nextDue: () => (stopped.signal.aborted ? undefined : wakeAt),
     catchUp: async () => {},
     stop: async () => {
-      stopped.abort(new Error('the source was stopped'))
-      unsubscribe()
-      waker.wake()
+      stopPolling()
       await finished
       await target.stop()
       await Promise.all(inFlight)
