@@ -4,18 +4,27 @@ import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
 import type { ConsumerDependencies } from './run-job.ts'
 
 type Delivery = {
+  /** The first record of the batch. */
+  readonly record: object
   readonly queueArn: string
   /** Whether an event source mapping has sent the batch, and not a custom poller or a test. */
   readonly isMapped: boolean
   readonly isFromTest: boolean
 }
 
+/** The name of the first consumer that has received a record. */
+const firstReaders = new WeakMap<object, string>()
+
 /** Returns what this process knows about the versions that read the queue of a batch. */
 export function versionsOfQueue(
   { ledger, registry }: Pick<ConsumerDependencies, 'ledger' | 'registry'>,
-  { queueArn, isMapped, isFromTest }: Delivery,
+  { record, queueArn, isMapped, isFromTest }: Delivery,
 ): VersionWatch {
-  // Custom pollers may give two queues the same ARN, and their consumers are not versions of each other.
-  const place = isMapped ? queueArn : `${registry.name} ${queueArn}`
+  const firstReader = firstReaders.get(record) ?? registry.name
+  firstReaders.set(record, firstReader)
+
+  // Another name on the same queue is normally a renamed consumer. But one function may pass each batch to two
+  // consumers, and custom pollers may give two queues the same ARN. Those must not skip each other's events.
+  const place = isMapped && firstReader === registry.name ? queueArn : `${registry.name} ${queueArn}`
   return ledger.watchVersions({ place, own: versionOf(registry), isLocal: isFromTest || isLocal() })
 }

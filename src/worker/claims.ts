@@ -15,7 +15,7 @@ import { giveUp } from '../handler/attempt.ts'
 import { beginAttempt } from '../handler/begin-attempt.ts'
 import { type AttemptResult, endAttempt } from '../handler/result/end-attempt.ts'
 import { reportUnavailable } from '../handler/result/ledger-writes.ts'
-import type { Attempt, AttemptDependencies, Retry, TaskOutcome } from '../handler/task/task.ts'
+import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { decideWait } from './decide.ts'
@@ -148,9 +148,8 @@ export function createClaimer(given: ClaimerOptions): Claimer {
   /** The suspect that this claimer has reserved, and has yet to claim. */
   let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
   let isNameChecked = false
-  /** It is not called before the first `claim`, because the ledger's table may be unknown until then. */
-  const watchVersions = (): VersionWatch => table.watchVersions({ id: name, handlers: [{ name }] })
-  const dependencies = (): AttemptDependencies => ({ ...table, versions: watchVersions() })
+  /** Set by the first `claim`, because the ledger's table may be unknown until then. */
+  let versions: VersionWatch | undefined
 
   const wait = (row: PendingRow, due: number, { isOwner }: { readonly isOwner: boolean }): Promise<boolean> =>
     schedule.wait(row, decideWait({ row, now: clock.now(), isOwner }, due))
@@ -170,7 +169,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
     }
     // A deadline of 0 disables retrying ledger writes during an outage. The user's loop decides whether to retry.
     const time = { lease: clock.now() + leaseMs, deadline: 0, signal: NEVER_ABORTS }
-    const attempt = await beginAttempt(dependencies(), { job, arrival, time, alone: open.size === 0 })
+    const attempt = await beginAttempt({ ...table, versions }, { job, arrival, time, alone: open.size === 0 })
     if (attempt.status === 'retry') search.isBlocked ||= attempt.because === 'ledger' || attempt.because === 'pause'
     if (attempt.status !== 'begun') return answer(row, attempt)
     if (attempt.job.kind === 'give-up') return answer(row, await giveUp(table, attempt))
@@ -244,7 +243,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       if (clock.now() >= lease) return undefined
       if (ended !== undefined) return ended.status === 'handled' ? ended : undefined
 
-      const outcome = await endAttempt(dependencies(), attempt, result)
+      const outcome = await endAttempt({ ...table, versions }, attempt, result)
       if (outcome.status !== 'retry' || outcome.because !== 'ledger') ended = outcome
       if (outcome.status === 'handled') schedule.resume(row)
       else if (outcome.status === 'exhausted') await wait(row, clock.now(), { isOwner: true })
@@ -291,8 +290,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       const isSuspectWaiting = (): boolean => suspect !== undefined && open.size > 0
       const isFull = (): boolean => found.length >= limit || isSingleRunning() || isSuspectWaiting()
 
-      // Once the versions are watched, they are read together with the pauses.
-      watchVersions()
+      versions ??= await table.watchVersions({ id: name, handlers: [{ name }] })
       await ledger.pauses.refresh([name])
       const failure = ledger.pauses.failure(name)
       if (failure !== undefined) {

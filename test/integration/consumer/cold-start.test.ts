@@ -3,6 +3,8 @@ import { json } from 'node:stream/consumers'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Clock, systemClock } from '../../../src/base/clock.ts'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { runningVersionOf, versionOf } from '../../../src/handler/define/manifest.ts'
+import { packVersions } from '../../../src/ledger/manifests/version-list.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { pendingRow, TYPE } from '../../lab/bench/events.ts'
 import { messageOf } from '../../lab/bench/steps.ts'
@@ -22,13 +24,18 @@ async function open(clock: Clock, manifest: (handled: Promise<void>) => Promise<
   let handled = Promise.withResolvers<void>()
   const server = createServer(async (request, response) => {
     const action = String(request.headers['x-amz-target'])
-    const { Statements } = Object(await json(request))
+    const { Statements, RequestItems } = Object(await json(request))
     if (action.startsWith('DynamoDB')) connections.add(request.socket)
     if (action.endsWith('UpdateItem')) {
       seen.manifests += 1
       response.statusCode = await manifest(handled.promise)
     }
-    response.end(JSON.stringify({ Responses: Statements?.map(() => ({})) ?? {} }))
+    // An earlier process has already listed this version.
+    const key = RequestItems?.ledger.Keys.find(({ pk }: { pk: { S: string } }) => pk.S === 'manifests')
+    const listed = { ...versionOf(runningVersionOf({ name: 'shop', handlers: [note] })), since: 0 }
+    const versions = { B: Buffer.from(packVersions([listed])).toString('base64') }
+    const items = key ? { ledger: [{ ...key, versions }] } : {}
+    response.end(JSON.stringify({ Responses: Statements?.map(() => ({})) ?? items }))
   })
   const endpoint = `http://127.0.0.1:${await listen(server)}`
   onTestFinished(() => void server.close().closeAllConnections())

@@ -289,7 +289,27 @@ describe('handler selection', () => {
     const sure = handler('sure')
     const kit = await drained(sure)
     await kit.send(EVENT)
-    await kit.invoke(10, kit.consumerWith({ name: 'mail' }))
+    const mail = kit.consumerWith({ name: 'mail' })
+    await kit.invoke(10, ({ Records }, context) =>
+      mail(
+        {
+          Records: Records.map((one) => ({
+            ...one,
+            eventSourceARN: `${one.eventSourceARN}`.replace(/[^:]*$/, 'mail.fifo'),
+          })),
+        },
+        context,
+      ),
+    )
+    expect(sure.state.runs).toBe(2)
+  })
+
+  it('one function can pass each batch to two consumers', async () => {
+    const sure = handler('sure')
+    const kit = createConsumerKit({ handlers: [sure] })
+    const [shop, mail] = [kit.consumerWith({}), kit.consumerWith({ name: 'mail' })]
+    await kit.send(EVENT)
+    await kit.invoke(10, (...given) => shop(...given).then(() => mail(...given)))
     expect(sure.state.runs).toBe(2)
   })
 })

@@ -233,7 +233,7 @@ it('the consumer reads the pause state only for handlers that the current batch 
   await pause(shop.direct, { ...ANN, name: 'c/h2' })
   await shop.write({ type: 'type2' })
   await shop.run()
-  const reads = shop.consumer.requests.filter(PAUSES).map(({ text }) => text.match(/(?<="! )[^"]+/g))
+  const reads = shop.consumer.requests.filter(PAUSES).map(({ text }) => text.match(/(?<="! )c[^"]*/g))
   expect(reads).toEqual([['c/h1', 'c'], ['c/h2']])
   expect(ran).toEqual(['type1'])
 })

@@ -163,7 +163,8 @@ it('an event that is handled at the first attempt costs two ledger writes', asyn
   }
   const tenEvents = ['BatchGetItem', ...Array(20).fill('BatchExecuteStatement')]
   // The UpdateItem request stores the consumer's handler manifest, which each process writes once an hour.
-  expect(kit.wire.requests).toEqual(['UpdateItem', ...tenEvents, ...tenEvents])
+  // The second one lists this version, which only its very first process does.
+  expect(kit.wire.requests).toEqual(['UpdateItem', ...tenEvents.toSpliced(2, 0, 'UpdateItem'), ...tenEvents])
   expect(withoutManifests(kit.fake.table('ledger').items()).map(({ openShard }) => openShard)).toEqual(
     Array(20).fill(undefined),
   )

@@ -105,6 +105,9 @@ it('a renamed worker runs no handler again that has finished an event under the 
 
   const post = kit.start([kit.handler('charge'), kit.handler('send')], { name: 'post', formerName: 'mail' })
   await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true } }))
+  // `send` has a new idempotency key under the new name, so the first redrive only says that.
+  await kit.until(() => kit.row('g1')?.['failure']?.S?.includes('mail/send began this event') === true)
+  await kit.answered(redrive(kit.system, { by: 'ann', select: { all: true } }))
   await kit.drain()
   await post.stop()
   expect(kit.runs).toEqual(['charge g1', 'send g1', 'send g1', 'charge g2', 'send g2'])
