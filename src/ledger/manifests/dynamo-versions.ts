@@ -138,7 +138,7 @@ function createWatch(table: LedgerTable, readAlong: ReadAlong, { place, own, isL
       .then((failure) => {
         lastFailure = failure && { failure, at: clock.now() }
         writing = undefined
-        if (!isLocal || failure !== undefined) return
+        if (!isLocal) return
 
         const takeovers = localTakeovers.get(place)
         localTakeovers.set(place, (takeovers ?? 0) + 1)

@@ -5,6 +5,7 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
 import type { Handler, HandlerContext } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import type { Ledger } from '../../../src/ledger/ledger.ts'
 import type { OutboxSystem } from '../../../src/ops/system.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
@@ -112,7 +113,7 @@ export function openSite(options: SiteOptions) {
       handlers: handlers(process),
       logger: { info: log, warn: log, error: log },
       telemetry,
-      ledger: createLedger({ ...table, client: ledgerClientFor(process), tableName: 'ledger' }),
+      ledger: asOnAws(createLedger({ ...table, client: ledgerClientFor(process), tableName: 'ledger' })),
       outbox: createOutbox({ ...table, tableName: 'outbox', region: REGION }),
     }
   }
@@ -230,6 +231,11 @@ export function openSite(options: SiteOptions) {
         if (Number(expires?.N) * 1000 <= scheduler.now()) simulator.ledger.delete(pk?.S ?? '', sk?.S)
     },
   }
+}
+
+/** With a test's clock, a new version would not wait for the other processes, but tell them through shared memory. */
+function asOnAws(ledger: Ledger): Ledger {
+  return { ...ledger, watchVersions: (options) => ledger.watchVersions({ ...options, isLocal: false }) }
 }
 
 export function nameOf({ key, group, sequence }: Pick<Event, 'key' | 'group' | 'sequence'>): string {
