@@ -118,7 +118,7 @@ describe('a message that `decode` could not read', () => {
     shop.deploy({ decode: throwing })
     await redriveAndRun(shop)
 
-    shop.deploy({ names: ['send', 'pay'] })
+    shop.deploy({ names: ['mail', 'send', 'pay'] })
     shop.moveCopies()
     await shop.run(HOUR)
     expect(shop.done).toEqual(['mail a', 'send a'])
@@ -139,7 +139,7 @@ describe('a message that `decode` could not read', () => {
 
   it.each([
     ['once if it is redriven before a rename', true, ['mail a', 'pay a']],
-    ['under both names if it is redriven after a rename', false, ['mail a', 'send a', 'pay a']],
+    ['once if it is redriven after a rename', false, ['mail a', 'pay a']],
   ])('runs %s', async (_, redrivesFirst, done) => {
     const shop = openWiredShop({ decode: working, names: ['mail', 'pay'], handler: { maxAttempts: 5 } })
     shop.failOnly('pay a')

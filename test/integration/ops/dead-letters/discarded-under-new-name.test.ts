@@ -141,6 +141,8 @@ it('`redrive --as` warns that a replay would repeat the committed pages', async 
   shop.deploy({ names: ['charge'] })
   shop.handle = ({ ctx }) => (ctx.cursor ? Promise.reject(permanentError('refused')) : ctx.commit([], { next: 2 }))
   await shop.run(HOUR)
+  await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' } })
+  await shop.run(HOUR)
   await discard(shop.system, { ...WHY, select: { handler: 'c/pay' }, retrying: true })
 
   const { warnings } = await redrive(shop.system, BACK)

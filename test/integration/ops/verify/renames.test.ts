@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
+import { asks, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true, ...ANN }
@@ -58,6 +59,8 @@ it('`verify` advises against a repair if an event failed under one name, and was
   const shop = openWiredShop({ names: ['charge'], handler: { maxAttempts: 5 } })
   await shop.order([1])
   shop.fix()
+  // This process cannot see the old name, as in an earlier release.
+  shop.consumer.always(asks('BatchGetItem', '! versions'), refused('AccessDeniedException'))
   shop.deploy({ names: ['pay'] })
   await shop.run(HOUR)
   expect(shop.done).toEqual(['pay 1'])
