@@ -12,7 +12,7 @@ async function start() {
   onTestFinished(() => warn.mockRestore())
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
   const runs: string[] = []
-  const handler = (name: string, type = 'load.weighed', act = (): unknown => {}) =>
+  const handler = (name: string, type = 'load.weighed', act = (): unknown => undefined) =>
     on(
       type,
       name,

@@ -54,7 +54,7 @@ export function openDeployments({ runner, first, handler, ...faultPlan }: Option
     operate,
     runs: [] as string[],
     failing: new Set<string>(),
-    act: (_: Run): unknown => {},
+    act: (_: Run): unknown => undefined,
     /**
      * From now on, new invocations take turns among these versions. One worker starts for each, and the workers of
      * other versions are killed.
