@@ -13,8 +13,9 @@ import { type Block, fields, verbatim } from './report.ts'
  * arguments to identify the event.
  */
 export function namesText({ type, source, key, group, sequence }: PartialEventNames): string {
+  // Without a sequence number, as for a timer, `--group` would select the whole group.
   const place =
-    group === undefined ? '' : `--group ${shellQuote(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
+    group === undefined || sequence === undefined ? '' : `--group ${shellQuote(group)} --sequence ${sequence}`
   return [...[type, source, key].map((name) => name && shellQuote(name)), key === undefined && place]
     .filter(Boolean)
     .join(' ')

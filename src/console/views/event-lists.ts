@@ -102,7 +102,7 @@ export async function readLastEvent(system: CheckedSystem, wanted: string): Prom
   const event = last && (await eventIn(system, last))
   if (event === undefined) return {}
 
-  const { type, source, group, data } = event
+  const { type, source, group = last?.group, data } = event
   return { type, source, data, ...omitUndefined({ group }) }
 }
 

@@ -1,6 +1,7 @@
 import { readBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
-import { bodyOf } from '../../table/read-row.ts'
+import { groupOfTimer } from '../../table/grouped-timer.ts'
+import { bodyOf, keyOf } from '../../table/read-row.ts'
 import { type LocalAwsConnection, streamArnOf } from '../lambda/connection.ts'
 import { openStream } from '../lambda/stream-source.ts'
 
@@ -19,9 +20,15 @@ export async function readWrittenEvents({
   const events = new Map<string, Event>()
   for (let records = await stream.read(); records.length > 0; records = await stream.read()) {
     for (const { dynamodb } of records) {
-      const content = readBody(bodyOf(dynamodb.NewImage?.['body']) ?? '')
+      const image = dynamodb.NewImage ?? {}
+      const content = readBody(bodyOf(image['body']) ?? '')
+      const key = keyOf(image)
+      if (!content.ok || key === undefined) continue
+
+      // The body of a timer names its group only once it has fired.
+      const event = { ...groupOfTimer(key, image), ...content.event }
       // Deduplicate by source and id, because each update of a row produces another stream record with the same event.
-      if (content.ok) events.set(`${content.event.source} ${content.event.id}`, content.event)
+      events.set(`${event.source} ${event.id}`, event)
     }
   }
   return [...events.values()]

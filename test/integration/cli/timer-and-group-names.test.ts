@@ -1,5 +1,6 @@
 import { DeleteItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, describe, expect, it } from 'vitest'
+import { namesText } from '../../../src/cli/render-chain.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { itemKey, rowKey } from '../../../src/table/row.ts'
@@ -120,4 +121,10 @@ describe('a dead timer whose outbox row has expired', () => {
     await engine.client.send(new PutItemCommand({ TableName, Item: { ...part, data: { B: Buffer.from('damaged') } } }))
     expect(await shop.type('show', 'shop', 'k')).toMatch(/^handler +shop\/pay\n +status +dead/m)
   })
+})
+
+it('a timer without a key is not named by arguments that would select its whole group', () => {
+  const names = { type: 'order.unpaid', source: 'shop', group: 'order-17' }
+  expect(namesText(names)).toBe('order.unpaid shop')
+  expect(namesText({ ...names, sequence: 7 })).toBe('order.unpaid shop --group order-17 --sequence 7')
 })
