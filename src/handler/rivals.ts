@@ -2,7 +2,7 @@ import { sourceQualifiedId } from '../event/event.ts'
 import { MAX_COUNT } from '../event/hashed-id.ts'
 import { type Claim, CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
 import { eventNamesOf, isExpired, type LedgerRow } from '../ledger/format/ledger-row.ts'
-import { cursorOf, hasLetter, isClaimed, isDone, stateOf, wasHandled } from '../ledger/format/state.ts'
+import { cursorOf, hasLetter, isClaimed, isDone, isGivenUp, stateOf, wasHandled } from '../ledger/format/state.ts'
 import { rivalsByVersion } from '../ledger/manifests/version-list.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { retryAfterOutage, retryUntilDeadline } from './result/ledger-writes.ts'
@@ -109,7 +109,9 @@ function decide({ task, claim, byVersion, rows, now, random }: Facts): RivalVerd
   const complete = byVersion.find((rivals) => rivals.every(isFinished) && !isHalfDone(rivals))
   if (complete !== undefined && cursorOf(claim.row) === undefined) return { status: 'skip', rivals: complete }
 
-  if (!isRedrivenAfterStop(task, claim)) return { status: 'stop', reason: stopReason(begun) }
+  // A worker's `redrive --as` has no message, so it writes the new name into the old name's row.
+  const isAllowed = isRedrivenAfterStop(task, claim) || rows.some((row) => isGivenUp(row) && row.movedTo === claim.name)
+  if (!isAllowed) return { status: 'stop', reason: stopReason(begun) }
   return { status: 'run', abandoned: rows.filter((row) => !isDone(row) && !hasLetter(row)) }
 }
 
