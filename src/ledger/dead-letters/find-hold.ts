@@ -44,27 +44,66 @@ type Pointer = { readonly via?: string; readonly expires?: number }
 
 type Check = { readonly key: ItemKey; readonly isFree: (item: Item) => boolean }
 
-const isEmpty = ({ head, tail }: Hold): boolean => head >= tail
+/** The hold of an event's group, and the event's position if it is in that hold. */
+export type PlaceInHold = { readonly hold: Hold; readonly position?: number | undefined }
+
+export const isEmpty = ({ head, tail }: Hold): boolean => head >= tail
+
+/** The event's position in the hold. Undefined if the row has none, or if it is outside the hold's current range. */
+export function positionOf({ row, hold }: RowAndHold): number | undefined {
+  const { position = -1 } = row ?? {}
+  return position >= hold.head && position < hold.tail ? position : undefined
+}
+
+function keysOf({ id, name }: LedgerKey, group: MessageGroup): readonly ItemKey[] {
+  const holds = [sharedHoldId(name, group), handlerHoldId(name, group.groupId)]
+  return [ledgerRowKey({ id, name }), tombstoneKey(id), ...holds.map(holdKey)]
+}
 
 /** Reads an event's ledger row and its hold, normally with one request. */
 export async function findHold(table: LedgerTable, wanted: LetterRequest, group: MessageGroup): Promise<RowAndHold> {
-  const sharedId = sharedHoldId(wanted.name, group)
-  const ownId = handlerHoldId(wanted.name, group.groupId)
-  const keys = [ledgerRowKey(wanted), tombstoneKey(wanted.id), holdKey(sharedId), holdKey(ownId)]
-  const [item = {}, stone, sharedItem, ownItem = {}] = await readItems(table, keys)
+  return chooseHold(table, wanted, group, await readItems(table, keysOf(wanted, group)), (id) => readHold(table, id))
+}
+
+/** Like {@link findHold}, for several events and handlers of one group. */
+export async function findHolds(
+  table: LedgerTable,
+  wanted: readonly LetterRequest[],
+  group: MessageGroup,
+): Promise<readonly RowAndHold[]> {
+  const keys = wanted.map((one) => keysOf(one, group))
+  const items = (await readItems(table, keys.flat())).values()
+
+  const others = new Map<string, Promise<Hold>>()
+  const readOnce = (id: string): Promise<Hold> => {
+    const reading = others.get(id) ?? readHold(table, id)
+    others.set(id, reading)
+    return reading
+  }
+  const itemsOf = keys.map((own) => own.map(() => items.next().value))
+  return Promise.all(wanted.map((one, n) => chooseHold(table, one, group, itemsOf[n] ?? [], readOnce)))
+}
+
+async function chooseHold(
+  table: LedgerTable,
+  wanted: LetterRequest,
+  group: MessageGroup,
+  [item = {}, stone, sharedItem, ownItem = {}]: readonly (Item | undefined)[],
+  readOther: (id: string) => Promise<Hold>,
+): Promise<RowAndHold> {
   const row = parseLedgerRow(item)
   const id = idAfterCollision(row, wanted, table.clock.now())
   if (id !== undefined) return findHold(table, { ...wanted, id }, group)
 
-  const shared = parseHold(sharedId, sharedItem)
-  const own = parseHold(ownId, ownItem)
+  const shared = parseHold(sharedHoldId(wanted.name, group), sharedItem)
+  const own = parseHold(handlerHoldId(wanted.name, group.groupId), ownItem)
   const pointer: Pointer = ownItem
   const read = async (holdId: string): Promise<Hold> =>
-    [shared, own].find((one) => one.id === holdId) ?? readHold(table, holdId)
+    [shared, own].find((one) => one.id === holdId) ?? readOther(holdId)
   const choose = async (): Promise<Hold> => {
     if (row?.hold !== undefined) return read(row.hold)
     if (!isEmpty(own)) return own
-    const pointedTo = await read(pointer.via ?? sharedId)
+    const pointedTo = await read(pointer.via ?? shared.id)
     return isEmpty(pointedTo) ? shared : pointedTo
   }
 

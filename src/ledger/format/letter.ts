@@ -32,3 +32,23 @@ export function packLetter({ body, attributes, groupId, messageId, queueArn, sen
 export function unpackLetter(parts: readonly Uint8Array[]): Letter {
   return JSON.parse(gunzipSync(Buffer.concat(parts)).toString())
 }
+
+/** Names the shared body that a handler's stored message stands for, and the number of its parts. */
+export type BodyReference = { readonly bodyId: string; readonly parts: number }
+
+/**
+ * Packs a reference as the only part of a stored message. A release without shared bodies cannot unpack it, so it leaves
+ * the event parked. It would pass a position that has no stored message at all.
+ */
+export function packReference({ bodyId, parts }: BodyReference): Uint8Array {
+  return Buffer.from(`body ${bodyId} ${parts}`)
+}
+
+const MAX_REFERENCE_BYTES = 200
+
+/** Returns undefined if `data` is a part of a whole message, or is missing. */
+export function parseReference(data: unknown): BodyReference | undefined {
+  if (!ArrayBuffer.isView(data) || data.byteLength > MAX_REFERENCE_BYTES) return undefined
+  const [, bodyId, parts] = /^body (\S+) (\d+)$/.exec(Buffer.from(data as Uint8Array).toString()) ?? []
+  return bodyId === undefined ? undefined : { bodyId, parts: Number(parts) }
+}

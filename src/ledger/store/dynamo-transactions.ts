@@ -13,6 +13,7 @@ import {
   tombstoneKey,
 } from '../format/items.ts'
 import { type LedgerKey, NEVER_EXPIRES } from '../format/ledger-row.ts'
+import type { BodyReference } from '../format/letter.ts'
 
 /**
  * A change to one ledger item. It is always sent as an update, because a consumer's IAM role may not allow puts or
@@ -60,12 +61,29 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
 }
 
 /**
- * Builds the write that puts an event at a position in a group's waiting list. Without
- * `event`, it clears the position.
+ * What a reader must fetch for a position, so that it can limit a page. `bytes` is the size of the handler's own stored
+ * message, and is undefined if it is unknown. `body` is the shared body that the event was parked with.
  */
-export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
-  const expires = event === undefined ? toSeconds(now) : NEVER_EXPIRES
-  return { key: positionKey(hold.id, position), set: { id: event?.id, name: event?.name, expires } }
+export type PositionSize = {
+  readonly bytes?: number | undefined
+  readonly body?: (BodyReference & { readonly bytes: number }) | undefined
+}
+
+/**
+ * Builds the write that puts an event at a position in a hold. Without `event`, it clears the position. Only that removes
+ * `body`, so whoever clears the position can delete the shared body, even if this handler has got its own copy since.
+ */
+export function setPosition(
+  hold: Hold,
+  position: number,
+  event: LedgerKey | undefined,
+  now: number,
+  { bytes, body }: PositionSize = {},
+): ItemChange {
+  const key = positionKey(hold.id, position)
+  if (event === undefined)
+    return { key, set: { id: undefined, name: undefined, bytes: undefined, body: undefined, expires: toSeconds(now) } }
+  return { key, set: { id: event.id, name: event.name, bytes, ...(body && { body }), expires: NEVER_EXPIRES } }
 }
 
 const MAX_TRIES = 5

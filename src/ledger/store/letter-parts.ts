@@ -1,6 +1,6 @@
 import { type Item, ledgerRowKey, partKey, tombstoneKey } from '../format/items.ts'
-import { type LedgerKey, type LedgerRow, NEVER_EXPIRES, WITHDRAWN } from '../format/ledger-row.ts'
-import { type Letter, packLetter } from '../format/letter.ts'
+import { type LedgerKey, type LedgerRow, NEVER_EXPIRES, storedLetterMark, WITHDRAWN } from '../format/ledger-row.ts'
+import { type Letter, packLetter, parseReference } from '../format/letter.ts'
 import { letterSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
 import { type ItemChange, KEEP_SECONDS, toSeconds } from './dynamo-transactions.ts'
 
@@ -36,9 +36,9 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
  */
 export function changeRow({ row, ...key }: RowSnapshot, set: Item): ItemChange {
   // If the caller found no row, a withdrawn one may still exist. Accept both.
-  const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
+  const { token = WITHDRAWN, status = 'failed' } = row ?? {}
   const mayLack = row === undefined ? ['token', 'status'] : []
-  return { key: ledgerRowKey(key), set, expect: { token, status, letter }, mayLack }
+  return { key: ledgerRowKey(key), set, expect: { token, status, letter: storedLetterMark(row) }, mayLack }
 }
 
 function emptyParts(found: RowSnapshot, now: number): readonly ItemChange[] {
@@ -58,6 +58,8 @@ type StoreOptions = {
    */
   readonly set?: Item
   readonly now: number
+  /** What to store, if the caller has packed the message, or stores only a reference to it. */
+  readonly parts?: readonly Uint8Array[] | undefined
 }
 
 /**
@@ -67,10 +69,9 @@ type StoreOptions = {
 export function toMessageStored(
   found: RowSnapshot,
   letter: Letter,
-  { place: newPlace, set = {}, now }: StoreOptions,
+  { place: newPlace, set = {}, now, parts = packLetter(letter) }: StoreOptions,
 ): readonly ItemChange[] {
   const { row } = found
-  const parts = packLetter(letter)
   const place = row?.openKey ?? newPlace
   const listed = {
     letter: parts.length,
@@ -85,6 +86,7 @@ export function toMessageStored(
       keep: retentionSecondsOf(row),
       ...set,
       ...listed,
+      ...(parseReference(parts[0]) && { letter: storedLetterMark({ sharesBody: true }) }),
       ...openKeys('dead', place),
       expires: NEVER_EXPIRES,
     }),

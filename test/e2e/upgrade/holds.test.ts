@@ -7,6 +7,7 @@ import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { seeds } from '../../model/runs.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { LAST_RELEASE, load, type Untyped } from '../../support/project/released.ts'
+import { lastingItems, runsOf, sharedBodies, writeLarge } from '../../support/setups/held-shop.ts'
 import { ANN, fail, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
 
@@ -15,6 +16,8 @@ const oldOps: typeof ops = await load(LAST_RELEASE, 'src/ops/index.ts')
 
 const ALL = { ...ANN, select: { all: true } } as const
 const names = ['mail', 'ship']
+/** This version parks an event of this many bytes with a shared body, which the last release cannot read. */
+const LARGE = 2000
 
 const doneBy = ({ done }: WiredShop, name: string): number[] =>
   done.filter((run) => run.startsWith(`${name} `)).map((run) => Number(run.split(' ')[1]))
@@ -24,18 +27,19 @@ async function heldGroups({ system, clock, queue }: WiredShop): Promise<number> 
 }
 
 /** The events 1 to 5 of one group, of which the first has died in `mail`. The handler is fixed. */
-async function openHeld(deployment: Parameters<WiredShop['deploy']>[0] = {}) {
+async function openHeld(deployment: Parameters<WiredShop['deploy']>[0] = {}, bytes = 0) {
   const shop = openWiredShop({ names })
   shop.deploy(deployment)
   shop.failOnly('mail 1')
-  const ids = await shop.order(upTo(5), 'g')
+  const ids = (await writeLarge(shop, upTo(5), bytes)) as [string, string, string]
+  await shop.run()
   shop.fix()
   return { shop, ids, head: { ...WHY, select: { ids: [ids[0]] } } }
 }
 
 describe('a hold of the last release', () => {
-  it('is released whole and in order', async () => {
-    const { shop, head } = await openHeld({ api })
+  it.each([0, LARGE])('is released whole and in order, with events of %i bytes', async (bytes) => {
+    const { shop, head } = await openHeld({ api }, bytes)
     shop.deploy()
     await shop.order([6], 'g')
     expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([[], [1]])
@@ -69,78 +73,124 @@ describe('a hold of the last release', () => {
   })
 })
 
-describe('a command of the last release does not damage a new hold:', () => {
-  type Held = Awaited<ReturnType<typeof openHeld>>
-  const replay = { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], force: true, onEstimate: () => true }
-  const erase = { ...ANN, undelivered: true, onEstimate: () => true }
-  const withoutFirst = [2, 3, 4, 5]
+describe.each([0, LARGE])(
+  'a command of the last release does not damage a new hold with events of %i bytes:',
+  (bytes) => {
+    type Held = Awaited<ReturnType<typeof openHeld>>
+    const replay = { ...ANN, source: 'shop', group: 'g', handlers: ['c/ship'], force: true, onEstimate: () => true }
+    const erase = { ...ANN, undelivered: true, onEstimate: () => true }
+    const withoutFirst = [2, 3, 4, 5]
 
-  it.each<[string, (held: Held) => Promise<unknown>, number[], number[]]>([
-    ['redrive --all', ({ shop }) => oldOps.redrive(shop.system, ALL), upTo(5), upTo(5)],
-    ['redrive by id', ({ shop, head }) => oldOps.redrive(shop.system, head), upTo(5), upTo(5)],
-    ['discard', ({ shop, head }) => oldOps.discard(shop.system, head), withoutFirst, upTo(5)],
-    [
-      'discard --parked',
-      ({ shop }) => oldOps.discard(shop.system, { ...WHY, parked: true, select: { handler: 'c/mail' } }),
-      [],
-      upTo(5),
-    ],
-    [
-      'discard --related',
-      ({ shop, ids }) => oldOps.discardRelated(shop.system, { id: ids[2] }, WHY),
-      [1, 2, 4, 5],
-      [1, 2, 4, 5],
-    ],
-    ['forget', ({ shop, ids }) => oldOps.forget(shop.system, { id: ids[0] }, erase), withoutFirst, upTo(5)],
-    ['replay --missing', ({ shop }) => oldOps.replay(shop.system, { ...replay, missing: true }), upTo(5), upTo(5)],
-    [
-      'verify --repair',
-      ({ shop }) => oldOps.verify(shop.system, { afterSeconds: 0, repair: ANN, onEstimate: () => true }),
-      upTo(5),
-      upTo(5),
-    ],
-  ])('%s', async (_, command, mail, ship) => {
-    const held = await openHeld()
-    const { shop } = held
-    shop.skip(MINUTE)
-    await command(held)
-    await shop.run(HOUR)
-    expect(await heldGroups(shop)).toBe((await shop.listed()).length === 0 ? 0 : 1)
+    it.each<[string, (held: Held, use: typeof ops) => Promise<unknown>, number[], number[]]>([
+      ['redrive --all', ({ shop }, use) => use.redrive(shop.system, ALL), upTo(5), upTo(5)],
+      ['redrive by id', ({ shop, head }, use) => use.redrive(shop.system, head), upTo(5), upTo(5)],
+      ['discard', ({ shop, head }, use) => use.discard(shop.system, head), withoutFirst, upTo(5)],
+      [
+        'discard --parked',
+        ({ shop }, use) => use.discard(shop.system, { ...WHY, parked: true, select: { handler: 'c/mail' } }),
+        [],
+        upTo(5),
+      ],
+      [
+        'discard --related',
+        ({ shop, ids }, use) => use.discardRelated(shop.system, { id: ids[2] }, WHY),
+        [1, 2, 4, 5],
+        [1, 2, 4, 5],
+      ],
+      ['forget', ({ shop, ids }, use) => use.forget(shop.system, { id: ids[0] }, erase), withoutFirst, upTo(5)],
+      ['replay --missing', ({ shop }, use) => use.replay(shop.system, { ...replay, missing: true }), upTo(5), upTo(5)],
+      [
+        'verify --repair',
+        ({ shop }, use) => use.verify(shop.system, { afterSeconds: 0, repair: ANN, onEstimate: () => true }),
+        upTo(5),
+        upTo(5),
+      ],
+    ])('%s', async (_, command, mail, ship) => {
+      const held = await openHeld({}, bytes)
+      const { shop } = held
+      shop.skip(MINUTE)
+      await command(held, oldOps).catch((error: unknown) => {
+        // It may stop at a shared body. The command of this version then does the rest.
+        expect([bytes, error]).toMatchObject([LARGE, { code: 'UNAVAILABLE' }])
+        return command(held, ops)
+      })
+      await shop.run(HOUR)
+      expect(await heldGroups(shop)).toBe((await shop.listed()).length === 0 ? 0 : 1)
 
-    await ops.redrive(shop.system, ALL)
-    await shop.run(HOUR)
-    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([mail, ship])
-    expect(await shop.listed()).toEqual([])
-  })
-
-  it('replay, which it refuses', async () => {
-    const { shop } = await openHeld()
-    shop.skip(MINUTE)
-    await expect(oldOps.replay(shop.system, replay)).rejects.toThrow('1 group is held')
-    await shop.run(HOUR)
-    await ops.redrive(shop.system, ALL)
-    await shop.run(HOUR)
-    expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
-  })
-
-  it.each(['all events', 'one id'])('redrive --as for %s', async (how) => {
-    const { shop, ids } = await openHeld()
-    shop.deploy({ names: ['post', 'ship'] })
-    const rename = { ...ANN, as: 'c/post', select: { handler: 'c/mail' } }
-    await oldOps.redrive(shop.system, {
-      ...rename,
-      select: { ...rename.select, ...(how === 'one id' && { ids: [ids[0]] }) },
+      await ops.redrive(shop.system, ALL)
+      await shop.run(HOUR)
+      expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([mail, ship])
+      expect(await shop.listed()).toEqual([])
+      expect(lastingItems(shop)).toEqual([])
     })
-    await shop.run(HOUR)
 
-    await ops.redrive(shop.system, rename)
-    await shop.run(HOUR)
-    expect([doneBy(shop, 'post'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
-    expect(await shop.listed()).toEqual([])
-  })
+    it('replay, which it refuses', async () => {
+      const { shop } = await openHeld()
+      shop.skip(MINUTE)
+      await expect(oldOps.replay(shop.system, replay)).rejects.toThrow('1 group is held')
+      await shop.run(HOUR)
+      await ops.redrive(shop.system, ALL)
+      await shop.run(HOUR)
+      expect([doneBy(shop, 'mail'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
+    })
+
+    it.each(['all events', 'one id'])('redrive --as for %s', async (how) => {
+      const { shop, ids } = await openHeld({}, bytes)
+      shop.deploy({ names: ['post', 'ship'] })
+      const rename = { ...ANN, as: 'c/post', select: { handler: 'c/mail' } }
+      await oldOps.redrive(shop.system, {
+        ...rename,
+        select: { ...rename.select, ...(how === 'one id' && { ids: [ids[0]] }) },
+      })
+      await shop.run(HOUR)
+
+      await ops.redrive(shop.system, rename)
+      await shop.run(HOUR)
+      expect([doneBy(shop, 'post'), doneBy(shop, 'ship')]).toEqual([upTo(5), upTo(5)])
+      expect(await shop.listed()).toEqual([])
+    })
+  },
+)
+
+it('`forget` of the last release fails for a shared body, which it cannot erase', async () => {
+  const { shop, ids } = await openHeld({}, LARGE)
+  const options = { ...ANN, undelivered: true }
+  await expect(oldOps.forget(shop.system, { id: ids[1] }, options)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await ops.forget(shop.system, { id: ids[1] }, options)
+  expect(shop.inTables('secret-2')).toEqual([])
 })
 
 describe('a consumer of the last release', () => {
+  it('stops at a shared body, and leaves the group to this version', async () => {
+    const { shop, head } = await openHeld({}, LARGE)
+    shop.deploy({ api })
+    await ops.redrive(shop.system, head)
+    await shop.order([6], 'g')
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['ship 1', 'mail 1'])
+    expect(sharedBodies(shop)).toHaveLength(4)
+
+    shop.deploy()
+    await shop.run(HOUR)
+    expect(shop.done.slice(2)).toEqual(runsOf(names, 2, 6))
+    expect(lastingItems(shop)).toEqual([])
+  })
+
+  it('takes over in the middle of a release', async () => {
+    const { shop, head } = await openHeld()
+    shop.handle = async ({ event, handler, ctx }) => {
+      await ctx.commit([])
+      if (`${handler} ${event.key}` !== 'mail 4') return
+      shop.done.push('mail 4')
+      void shop.crash()
+      shop.deploy({ api })
+    }
+    await ops.redrive(shop.system, head)
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['ship 1', 'mail 1', ...runsOf(names, 2, 5)])
+    expect(lastingItems(shop)).toEqual([])
+  })
+
   it('releases a hold of this version after a redrive by id', async () => {
     const { shop, head } = await openHeld()
     shop.deploy({ api })
@@ -166,7 +216,8 @@ describe('a consumer of the last release', () => {
       const shop = openWiredShop({ names })
       shop.handle = (run) => random() < 0.25 && fail(run)
       for (const key of upTo(30)) {
-        await shop.write({ key: String(key), group: random() < 0.7 ? 'g' : 'h' })
+        if (random() < 0.3) await writeLarge(shop, [key], LARGE)
+        else await shop.write({ key: String(key), group: random() < 0.6 ? 'g' : 'h' })
         await shop.relayPending()
         const select = random() < 0.5 ? ALL.select : { handler: random() < 0.5 ? 'c/mail' : 'c/ship' }
         if (random() < 0.3) await (random() < 0.5 ? oldOps : ops).redrive(shop.system, { ...ANN, select })

@@ -91,7 +91,7 @@ describe('on Lambda, a handler that holds its groups', () => {
     await ended
 
     expect(kit.counts.has('ledgerUnavailable')).toBe(false)
-    expect(kit.sqs.queue.depth()).toMatchObject({ visible: 1, invisible: 0 })
+    expect(kit.sqs.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   })
 
   it('saves a dead letter beyond the deadline if its message has no next delivery', async () => {

@@ -19,6 +19,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   outage: async () => (await import('./simulated/outage.ts')).measureOutage,
   overload: async () => (await import('./simulated/overload.ts')).measureOverload,
   handlers: async () => (await import('./simulated/handlers.ts')).measureHandlers,
+  holds: async () => (await import('./simulated/holds.ts')).measureHolds,
   'real-work': async () => (await import('./real-work.ts')).measureRealWork,
   'rate-limit': async () => (await import('./simulated/rate-limit.ts')).measureRateLimit,
   listing: async () => (await import('./listing.ts')).measureListing,

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { it } from 'vitest'
 import { type HandlerContext, on, permanentError } from '../../../src/consumer/index.ts'
@@ -16,6 +17,9 @@ import { count, nameOf, openSite, type Site } from '../simulator/site.ts'
 const HANDLERS = { placed: ['open', 'mail'], paid: ['mail', 'ship'], canceled: ['cancel'] } as const
 const TYPES = Object.keys(HANDLERS) as (keyof typeof HANDLERS)[]
 
+/** Large enough to be parked with a shared body. */
+const LARGE = createHash('shake256', { outputLength: 1200 }).digest('base64')
+
 const by = 'me'
 const COMMANDS = {
   'redrive all': (system: OutboxSystem) => redrive(system, { by, select: { all: true } }),
@@ -23,6 +27,8 @@ const COMMANDS = {
   'redrive ship': (system: OutboxSystem) => redrive(system, { by, select: { handler: 'c/ship' } }),
   'redrive by id': (system: OutboxSystem, id: string) => redrive(system, { by, select: { ids: [id] } }),
   'discard all': (system: OutboxSystem) => discard(system, { by, reason: 'a test', select: { all: true } }),
+  'discard parked mail': (system: OutboxSystem, id: string) =>
+    discard(system, { by, reason: 'a test', parked: true, select: { ids: [id], handler: 'c/mail' } }),
   'discard by id': (system: OutboxSystem, id: string) =>
     discard(system, { by, reason: 'a test', select: { ids: [id] } }),
 }
@@ -32,6 +38,7 @@ const script = fc.array(fc.constantFrom('die', 'die', 'die', 'throw', 'crash', '
 const write = fc.record({
   group: fc.constantFrom('g', 'g', 'g', 'h'),
   type: fc.constantFrom(...TYPES),
+  isLarge: fc.boolean(),
   scripts: fc.array(fc.oneof(fc.constant([]), script), { minLength: 2, maxLength: 2 }),
 })
 const command = fc.record({
@@ -105,7 +112,7 @@ async function play(plan: Plan): Promise<Site> {
 
   for (const [step, pauseMs] of plan.steps) {
     if ('group' in step) {
-      const event = site.write(step.group, { type: step.type })
+      const event = site.write(step.group, { type: step.type, data: step.isLarge ? LARGE : null })
       const jobs = HANDLERS[step.type].map((name) => `${name} ${event.name}`)
       for (const [n, job] of jobs.entries()) scripts.set(job, [...(step.scripts[n] ?? [])])
       events.push({ ...event, jobs })

@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { isGauge, type MetricKey, silentTelemetry } from '../../../../src/base/telemetry.ts'
-import { createConsumer, createLedger, createSqsQueue, on } from '../../../../src/consumer/index.ts'
+import * as current from '../../../../src/consumer/index.ts'
 import { NO_METRICS_VARIABLE, VARIABLES } from '../../../../src/deployment/settings.ts'
 import { createOutbox, type NewEvent } from '../../../../src/index.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
@@ -35,10 +35,15 @@ export type ConsumerSetup = {
   readonly handlers?: number
   /** Finished groups wait for the end of their batch, as with a queue that cannot delete. */
   readonly waitsForBatch?: boolean
+  /** The consumer's functions of a released version. Default: those of this checkout. */
+  readonly api?: typeof current
+  /** While this returns true, the first handler makes a dead letter of its event. */
+  readonly isBroken?: () => boolean
 }
 
 export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle, setup: ConsumerSetup): Side {
   const { clock } = cloud
+  const { createConsumer, createLedger, createSqsQueue, on, permanentError } = setup.api ?? current
   const { outboxTable: tableName, ledgerTable } = cloud.tables
   const urlOf = (role: Role, variable: string): string | undefined => {
     const name = functions[role].variables[variable]
@@ -52,6 +57,7 @@ export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: H
   const handlersOf = (consumer: string) =>
     Array.from({ length: setup.handlers ?? 1 }, (_, n) =>
       on(TYPE, `note${n || ''}`, async (event, ctx) => {
+        if (n === 0 && setup.isBroken?.()) throw permanentError('broken')
         await handle(event, `${consumer} ${n}`)
         if (setup.commits) await ctx.commit([orderOf(clock.id())])
       }),

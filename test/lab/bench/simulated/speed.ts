@@ -14,7 +14,7 @@ export function quantile(values: readonly number[], share: number): number {
 export const p99 = (values: readonly number[]): number => quantile(values, 0.99)
 
 /** Writes events to one group, at most `rate` a second. */
-async function flood({ writer, clock }: System, count: number, rate = Number.POSITIVE_INFINITY): Promise<void> {
+export async function flood({ writer, clock }: System, count: number, rate = Number.POSITIVE_INFINITY): Promise<void> {
   const write = writer()
   for (let n = 0; n < count; n += PER_TRANSACTION)
     await Promise.all([write(...Array(PER_TRANSACTION).fill(HOT)), clock.sleep((1000 * PER_TRANSACTION) / rate)])

@@ -92,6 +92,10 @@ function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () =>
       if (request.parked !== undefined) note({ kind: 'head', id: request.id, invocation: invocation() })
       return ledger.claim(request)
     },
+    claimNew: (request) => {
+      if (request.parked !== undefined) note({ kind: 'head', id: request.id, invocation: invocation() })
+      return ledger.claimNew(request)
+    },
     letters: {
       ...letters,
       store: (exhausted, letter) =>
@@ -100,9 +104,12 @@ function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () =>
             note({ kind: 'store denied', id: exhausted.id, handler: exhausted.name })
           throw error
         }),
-      park: async (request, ...more) => {
-        const parking = await letters.park(request, ...more)
-        if (parking.status === 'held' && request.round === 0) note({ kind: 'parked', id: request.id })
+      park: async (messages, reader) => {
+        const parking = await letters.park(messages, reader)
+        const settled = parking.status === 'held' ? parking.settled : []
+        for (const { letter, requests } of messages)
+          if (requests[0]?.round === 0 && settled.some((one) => one.letter === letter))
+            note({ kind: 'parked', id: requests[0].id })
         return parking
       },
     },
