@@ -212,7 +212,8 @@ function summaryOf(
     sight: accessFingerprint(check),
     workerSources: workers.sources.map(({ source }) => source),
     idle: idleRows(workers),
-    reasons,
+    // A denial that this scan has not met again is over, so its return would be a new reason.
+    reasons: reasons && { ...reasons, denials: reasons.denials.filter((what) => unchecked.includes(what)) },
     ...(pass.sawHold && { sawHold: pass.sawHold }),
   }
 }

@@ -1,24 +1,33 @@
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
+import { awsError } from '../../support/faults/faults.ts'
+import { through } from '../../support/faults/through.ts'
 import type { Process } from '../simulator/process.ts'
 import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 
+function invokeVerifier(shop: Shop, routed: readonly string[], wrap = (client: DynamoDBClient) => client) {
+  return shop.perform(() => {
+    const process = shop.simulator.spawn('operator')
+    const consumers = ['shop', 'shipping'].map((name) => {
+      const { queue, deadLetters } = shop.queuesOf(name)
+      return { name, ledgerTable: `${name}-ledger`, queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
+    })
+    const clients = {
+      dynamo: wrap(shop.simulator.dynamo.clientFor(process)),
+      sqs: shop.simulator.sqs.clientFor(process),
+    }
+    const system = { ...clients, outboxTable: 'outbox', consumers, clock: process.clock }
+    const queueUrls = routed.map((name) => shop.queuesOf(name).queue.url)
+    return runVerifier(system, { until: shop.now() + 9 * MINUTE, queueUrls })
+  })
+}
+
 /** Loses one message for `shipping`, and returns what the verifier reports before that and a day later. */
 async function loseMessage(shop: Shop, routed: readonly string[]) {
-  const invoke = () =>
-    shop.perform(() => {
-      const process = shop.simulator.spawn('operator')
-      const consumers = ['shop', 'shipping'].map((name) => {
-        const { queue, deadLetters } = shop.queuesOf(name)
-        return { name, ledgerTable: `${name}-ledger`, queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
-      })
-      const clients = { dynamo: shop.simulator.dynamo.clientFor(process), sqs: shop.simulator.sqs.clientFor(process) }
-      const system = { ...clients, outboxTable: 'outbox', consumers, clock: process.clock }
-      const queueUrls = routed.map((name) => shop.queuesOf(name).queue.url)
-      return runVerifier(system, { until: shop.now() + 9 * MINUTE, queueUrls })
-    })
+  const invoke = () => invokeVerifier(shop, routed)
   await shop.start()
   const before = await invoke()
   await shop.deploy({ consumers: { shipping: { isEnabled: false } } }, { orders: 1 })
@@ -51,4 +60,21 @@ it('it reports no loss behind a bus or topic, even with access to the ledger', a
   }
   const shop: Shop = openShop(1, () => ({ routes, consumers: { shipping: { route: false } } }))
   expect(await loseMessage(shop, ['shop'])).toEqual([AT_START, HEALTHY])
+})
+
+it('the alarm Unchecked names the missing permission, and is resolved by the grant', async () => {
+  const shop = openShop(1)
+  const routed = ['shop', 'shipping']
+  const withoutGrant = (client: DynamoDBClient) =>
+    through(client, ({ input }, send) =>
+      JSON.stringify(input).includes('shipping-ledger') ? Promise.reject(awsError('AccessDeniedException')) : send(),
+    )
+  await shop.start()
+  expect(await invokeVerifier(shop, routed, withoutGrant)).toMatchObject({ unchecked: [expect.any(String)] })
+
+  const page = await shop.read('operate/runbook.md#unchecked')
+  const says = /verifier could not check the events of shipping/
+  expect((await page.peek('status', 1)).out.replace(/\s+/g, ' ')).toMatch(says)
+  expect(await invokeVerifier(shop, routed)).toEqual(AT_START)
+  expect((await page.next('status', 'any')).out.replace(/\s+/g, ' ')).not.toMatch(says)
 })

@@ -165,6 +165,17 @@ describe('a denied ledger', () => {
     expect(await invoke(shop)).toMatchObject({ unaccounted: 1, unchecked: [], seen: undefined })
   })
 
+  it('ends each time if deployments remove the grant twice in a day', async () => {
+    const { shop } = await openWithLoss()
+    await invoke(shop)
+    for (let n = 0; n < 2; n++) {
+      const allow = deny(shop)
+      expect(await invoke(shop)).toMatchObject({ unaccounted: 1, unchecked: DENIED })
+      allow()
+      expect(await invoke(shop)).toMatchObject({ unaccounted: 1, unchecked: [] })
+    }
+  })
+
   it('stays unchecked, at one extra scan, if IAM denies only some of its requests', async () => {
     const { shop, id } = await openWithLoss()
     deny(shop, id)
