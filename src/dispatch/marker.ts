@@ -66,6 +66,8 @@ export type MarkerOptions = {
    * `sent`, for the `verify` command. Default: none.
    */
   readonly sentTo?: (row: PendingRow) => readonly string[]
+  /** The version of the worker that marks the rows. It is stored along with `sent`. */
+  readonly worker?: string | undefined
   /** Called after each write attempt that DynamoDB throttled. */
   readonly onThrottled?: () => void
   /** Aborts when the process shuts down. If writes are failing then, the remaining rows are left pending. */
@@ -79,7 +81,7 @@ type RowToMark = {
 }
 
 export function createMarker(options: MarkerOptions): Marker {
-  const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
+  const { store, clock, budget, telemetry, logger, keepSeconds, worker, sentTo = () => [] } = options
   const pool = createPool(CONCURRENT_REQUESTS)
   const requests = new Set<Promise<void>>()
   /**
@@ -101,7 +103,7 @@ export function createMarker(options: MarkerOptions): Marker {
   const write = async (rows: readonly RowToMark[], explain: OnRowFailure): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
-    const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to } }))
+    const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to }, ...(worker && { worker }) }))
 
     const reasons = new Map<number, string>()
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its

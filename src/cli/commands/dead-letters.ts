@@ -11,8 +11,9 @@ import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
 import { holdText, releaseOf } from '../../ops/stored-messages/held-groups.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
+import { handlersOf } from '../../ops/wiring/handler-names.ts'
 import { readDeployedConsumers } from '../../ops/wiring/wiring.ts'
-import { deployedHandlers } from '../../ops/wiring/workers.ts'
+import { readWorkers } from '../../ops/wiring/workers.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
@@ -132,8 +133,9 @@ type SummaryInput = {
 }
 
 async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]> {
-  const deployed = await readDeployedConsumers(checkSystem('dead-letters', system), new Set())
-  return deployedHandlers(deployed.consumers, deployed)
+  const checked = checkSystem('dead-letters', system)
+  const deployed = await readDeployedConsumers(checked, new Set())
+  return [...deployed.consumers, ...(await readWorkers(checked, deployed, new Set()))].flatMap(handlersOf)
 }
 
 function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: SummaryInput): Block {

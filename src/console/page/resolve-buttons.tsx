@@ -1,11 +1,14 @@
 import { useSignal } from '@preact/signals'
+import { useContext } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
 import { lettersText, pluralize } from '../../ops/format.ts'
+import { wasRemoved } from '../../ops/stored-messages/held-groups.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible } from './collapsible.tsx'
 import { ConfirmDialog } from './confirm-dialog.tsx'
 import { ActionButton, Command, useAbout } from './parts.tsx'
+import { StatusContext } from './status.ts'
 
 /*
  * The buttons act on exactly what the page shows. So they select by id, and never by an error's text, which other errors
@@ -42,12 +45,14 @@ const FEW_IDS = 5
 
 /**
  * Renders the Redrive and Discard buttons, which show a dry run and ask for confirmation. The console is read-only for
- * a deployed system, so there it shows the `redrive` CLI command instead.
+ * a deployed system, so there it shows the `redrive` CLI command instead. A handler that is not deployed gets no redrive.
  */
 export function ResolveButtons({ select, onTheWay = [], failure, again }: ResolveProps) {
   const { isDev } = useAbout()
   const plan = useSignal<Plan | undefined>(undefined)
-  if (!isDev) return <RedriveCommand select={select} failure={failure} />
+  const isAbsent = wasRemoved(select.handler ?? '', useContext(StatusContext).status?.deployed ?? [])
+  const absence = <p class="note">This handler is no longer deployed. Redrive its dead letters once it is back.</p>
+  if (!isDev) return isAbsent ? absence : <RedriveCommand select={select} failure={failure} />
 
   const dryRun: DryRun = async (action, asked, { spared = [], outOfOrder } = {}) => {
     const request = { select: { ...select, ids: asked }, dryRun: true, reason: 'dry run', outOfOrder }
@@ -66,7 +71,7 @@ export function ResolveButtons({ select, onTheWay = [], failure, again }: Resolv
 
   return (
     <div class="buttons">
-      <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>{' '}
+      {isAbsent ? absence : <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>}{' '}
       <ActionButton run={planDiscard}>Discard …</ActionButton>
       {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
     </div>

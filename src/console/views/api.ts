@@ -240,6 +240,8 @@ export type ApiResponses = {
     /** The deployed consumers whose functions may not start, each with the command that prints its log. */
     readonly failedStarts?: readonly Readonly<Record<'consumer' | 'text' | 'shell', string>>[]
     readonly paused?: PausedEvents | undefined
+    /** The names of all handlers that are known to exist. */
+    readonly deployed?: readonly string[] | undefined
     /** When the newest dead letter has failed. Unlike their count, it changes if a redriven one fails again. */
     readonly lastLetterAt?: number | undefined
   }

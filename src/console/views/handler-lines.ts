@@ -4,7 +4,7 @@ import type { PauseState } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
-import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../ops/stored-messages/held-groups.ts'
+import { absentHandlerOf, HOW_TO_RELEASE, holdText, isOfWorker } from '../../ops/stored-messages/held-groups.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
 import { type PausedEvents, pausedText } from './paused-text.ts'
@@ -24,7 +24,7 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
  *   - If the two parts have different errors, each stands in the line of its own error.
  */
 
-type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned'> & {
+type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'deployed'> & {
   readonly paused?: PausedEvents | undefined
 }
 type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
@@ -38,8 +38,14 @@ type Entry = Counts &
 const NAMED_HOLDS = 5
 
 /** The details of a line about held groups. */
-export function holdDetails(holds: Status['holds']): readonly string[] {
-  return holds.length === 0 ? [] : [...holds.slice(0, NAMED_HOLDS).map(holdText), HOW_TO_RELEASE]
+export function holdDetails(holds: Status['holds'], deployed: Status['deployed'] = []): readonly string[] {
+  const advice = holds.map((hold) => {
+    const absent = absentHandlerOf(hold, deployed)
+    return absent === undefined
+      ? HOW_TO_RELEASE
+      : `${absent} is no longer deployed. Set its dead letters aside to let its groups go on`
+  })
+  return [...holds.slice(0, NAMED_HOLDS).map(holdText), ...new Set(advice)]
 }
 
 export function handlerLines(status: Status): readonly RankedLine[] {
@@ -84,7 +90,7 @@ function lettersEntry(handler: HandlerStatus): Entry {
 }
 
 /** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
-function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): RankedLine {
+function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed }: Status): RankedLine {
   const withLetters = entries.filter(({ part }) => part !== 'retries')
   const withRetries = entries.filter(({ part }) => part !== 'letters')
   const held = holds.filter((hold) => !isOfWorker(hold) && withLetters.some(({ name }) => name === hold.handler))
@@ -107,7 +113,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses }: Status): Ra
     details: [
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText([entry])}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
-      ...holdDetails(held),
+      ...holdDetails(held, deployed),
     ],
     next: { screen: isDead ? '/dead-letters' : '/retries' },
     ...earliest([...entries, ...held]),

@@ -32,7 +32,7 @@ export async function readHealth(
   const paused = await countPausedEvents(system, read, dev)
   const status = { ...read, paused, concerns: [...lost, ...read.concerns] }
 
-  const { lastLetterAt } = read
+  const { lastLetterAt, deployed } = read
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
@@ -49,6 +49,7 @@ export async function readHealth(
       paused,
       failedStarts,
       lastLetterAt,
+      deployed,
       notes: named,
       causes,
       hasWarnings: status.notes.some(isWarning),
@@ -64,8 +65,8 @@ export async function readHealth(
     ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind),
   )
 
-  // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
-  const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
+  // `dev` always runs a sweeper itself, and taking back an edit is not a rollback.
+  const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper' && kind !== 'rolled-back')
   const causes = findRootCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
     'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
   )
@@ -74,6 +75,7 @@ export async function readHealth(
     ...toPublicStatus({ ...status, concerns }),
     paused,
     lastLetterAt,
+    deployed,
     causes,
     notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],
     hasWarnings: notes.length > 0 || planned.some(isWarning),

@@ -7,14 +7,17 @@ import { type DeadLetter, heldGroups, storedLetter } from '../stored-messages/st
 import { readWorkerHolds } from '../stored-messages/worker-holds.ts'
 import { type CheckedSystem, consumerPart } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
+import { handlersOf } from '../wiring/handler-names.ts'
+import type { Recipients } from '../wiring/recipients.ts'
+import { readWorkers } from '../wiring/workers.ts'
 import type { EventNote } from './event-notes.ts'
 import { findFirstInLine } from './waits-behind.ts'
 
-/** Describes each hold that the event is in, and what releases it. `deployed` has the handlers that are known to exist. */
+/** Describes each hold that the event is in, and what releases it. */
 export async function readHoldNotes(
   system: CheckedSystem,
   { ledgerEntries, row: own }: FoundEvent,
-  deployed: readonly string[],
+  recipients: Recipients,
   unchecked: SkippedChecks,
 ): Promise<readonly EventNote[]> {
   const held = ledgerEntries.filter(({ row }) => row?.hold !== undefined && !isDone(row))
@@ -22,7 +25,11 @@ export async function readHoldNotes(
 
   const members = await Promise.all(Array.from(oneForEachHold.values(), (one) => readMembers(system, one, unchecked)))
   const first = own?.summary.state === 'worker' ? await findFirstInLine(system, own.summary) : own?.summary
-  const holds = [...members.flatMap(heldGroups), ...(await readWorkerHolds(system, first === undefined ? [] : [first]))]
+  const ofWorkers = await readWorkerHolds(system, first === undefined ? [] : [first])
+  const holds = [...members.flatMap(heldGroups), ...ofWorkers]
+
+  const workers = ofWorkers.length === 0 ? [] : await readWorkers(system, recipients, unchecked)
+  const deployed = [...recipients.all, ...workers].flatMap(handlersOf)
   return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseOf(hold, deployed).text}.` }))
 }
 

@@ -12,7 +12,9 @@ import {
   TO_SET_ASIDE,
   toDiscard,
   toForget,
+  toProgress,
   toRedrive,
+  toReturned,
 } from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -39,6 +41,21 @@ export type RowChange = 'written' | 'changed'
 
 export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
   return changeRow(system, row, toRedrive(row, actOn(system, row, entry)))
+}
+
+/** Lets a worker run a finished row again, except in the `finished` handlers. */
+export function returnRowToWorker(
+  system: CheckedSystem,
+  row: RowSummary,
+  entry: HistoryEntry,
+  finished: readonly string[],
+): Promise<RowChange> {
+  return changeRow(system, row, toReturned(row, actOn(system, row, entry), finished))
+}
+
+/** Lists handlers as finished on a worker's row, although they have not run. */
+export function skipHandlers(system: CheckedSystem, row: RowSummary, handlers: readonly string[]): Promise<RowChange> {
+  return changeRow(system, row, toProgress({ accepted: handlers }))
 }
 
 export function setDeadRowAside(system: CheckedSystem, row: RowSummary): Promise<RowChange> {

@@ -19,6 +19,7 @@ import {
   type LastHandledEvent,
   type Reader,
 } from './look-up.ts'
+import { withMissedHandlers } from './missed-handlers.ts'
 
 /*
  * What do the ledgers say about one page of scanned outbox rows? A row has one *delivery* for each destination that it
@@ -117,7 +118,8 @@ export function isProvenFinished(
   // from a consumer that recorded none, so there may be other, unfinished handlers.
   if (handlerRecords.length > 0 && handlerRecords.every(({ row }) => row?.version === undefined)) return false
 
-  const { status } = classifyDelivery(event, handlerRecords, recipient, times)
+  const verdict = classifyDelivery(event, handlerRecords, recipient, times)
+  const { status } = withMissedHandlers(verdict, { event, handlerRecords, consumer: recipient })
   return status === 'finished' || status === 'ignored'
 }
 

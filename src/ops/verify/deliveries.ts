@@ -10,6 +10,7 @@ import type { Identity } from '../wiring/handler-records.ts'
 import type { SentEvent } from '../wiring/owed-handlers.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
+import { bypassedConsumers } from './missed-handlers.ts'
 
 /** The metadata of a sent event whose row is still in the outbox table. It has no payload. */
 export type RelayedEvent = SentEvent &
@@ -54,7 +55,7 @@ export type Scope = {
 const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
 
 /**
- * Returns one delivery for each destination that an outbox item was sent to. Returns none if the item is not an event,
+ * Returns one delivery for each destination that an outbox item was sent to, or has missed through a rollback. Returns none if the item is not an event,
  * was not sent, or was erased with `forget`.
  */
 export function deliveriesOf(
@@ -75,8 +76,10 @@ export function deliveriesOf(
 
   const found = sent.to.map((hash) => recipients.of(hash, textOf(region)))
   const others = found.filter((some) => some.length === 0)
-  const own = [...new Set(found.flat())]
   const isYoung = now - sent.at < afterMs
+  const reached = [...new Set(found.flat())]
+  const source = rowNames(key)?.source ?? ''
+  const own = isYoung ? reached : [...reached, ...bypassedConsumers(recipients, image, { source, sent, reached })]
   const event = own.length === 0 || (isYoung && wasLost === undefined) ? undefined : relayedEventOf(image)
 
   return [

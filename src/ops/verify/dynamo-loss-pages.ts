@@ -7,7 +7,14 @@ import { numberValue, updateItem } from '../store/dynamo-update.ts'
 import { PAGE_PREFIX, readLossPages } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
 import { MAX_EVENTS } from './findings.ts'
-import { addCount, type CountedLosses, isSameKind, type RecordedLoss, type RecordedLosses } from './recorded-losses.ts'
+import {
+  addCount,
+  type CountedLosses,
+  countOf,
+  isSameKind,
+  type RecordedLoss,
+  type RecordedLosses,
+} from './recorded-losses.ts'
 
 /*
  * The verifier keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any further ones are listed
@@ -101,7 +108,7 @@ export function createPageWriter(
     pages.push(...own)
 
     const paged: CountedLosses[] = []
-    for (const loss of further) addCount(paged, loss, 1)
+    for (const loss of further) addCount(paged, countOf(loss), 1)
     const all = paged.map((some) => ({ ...some }))
     for (const some of losses.counted) addCount(all, some, some.count)
     const counted = all.map((some) => ({ ...some, paged: paged.find((one) => isSameKind(one, some))?.count ?? 0 }))

@@ -8,16 +8,19 @@ import type { Loss, VerifyContext } from './context.ts'
 import { readWholeState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 import {
+  addGaps,
   type CountedLosses,
   collectLosses,
   countsToCarryOver,
   createLossFinder,
+  isSameKind,
   noLosses,
   type RecordedLoss,
   type RecordedLosses,
   recheckLosses,
   recipientOf,
 } from './recorded-losses.ts'
+import type { WorkerGap } from './worker-gaps.ts'
 
 /** Gives one `verify` call access to the lost events that the daily verifier has recorded. */
 export type EarlierLosses = {
@@ -25,6 +28,9 @@ export type EarlierLosses = {
   readonly wasLost?: NonNullable<VerifyContext['wasLost']>
   /** Registers the lost events that this `verify` call finds, so that they are not counted twice. */
   readonly note: (losses: readonly Loss[]) => void
+  readonly noteGaps: (gaps: readonly WorkerGap[]) => void
+  /** Takes events that were returned to their workers off the verifier's counts, which only a scan would correct. */
+  readonly dropGaps: (repaired: readonly CountedLosses[]) => Promise<void>
   /**
    * Call this after a complete scan. Returns the recorded losses that the scan did not find again, usually because
    * their outbox rows have expired.
@@ -68,6 +74,8 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
       return `The verifier has found ${pluralize(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
     }),
     note: collectLosses(check, state.losses, found, again),
+    noteGaps: (gaps) => addGaps(found.counted, gaps),
+    dropGaps: (repaired) => dropCounts(check, repaired),
     rest: async () => {
       const unseen = state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss))
       const { open } = await recheckLosses(check, unseen)
@@ -83,8 +91,25 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
  * it was removed, and any call may accept the loss.
  */
 function isInScope(check: VerifyContext, { last }: VerifierState, loss: RecordedLoss | CountedLosses): boolean {
+  if ('count' in loss && loss.handlers !== undefined) return true
   const recipient = recipientOf(check, loss)
   return recipient === undefined ? !last?.consumers.includes(loss.consumer) : recipient.unknown === undefined
+}
+
+/** If the verifier keeps changing its state, this gives up, and its next scan corrects the counts. */
+async function dropCounts({ system }: VerifyContext, repaired: readonly CountedLosses[]): Promise<void> {
+  for (let tries = 0; tries < MAX_TRIES && repaired.length > 0; tries++) {
+    const stored = await readWholeState(system)
+    if (stored === undefined) return
+
+    const { losses } = stored.state
+    const counted = losses.counted
+      .map((some) => ({ ...some, count: some.count - (repaired.find((one) => isSameKind(one, some))?.count ?? 0) }))
+      .filter(({ count }) => count > 0)
+    // A scan in progress may have counted them too, so it starts over.
+    const next = { ...stored.state, losses: { ...losses, counted }, running: undefined }
+    if (await writeVerifierState(system, stored, next)) return
+  }
 }
 
 /**

@@ -7,6 +7,7 @@ import { addNote, addUnchecked, MAX_EVENTS } from './findings.ts'
 import type { OrderWatch } from './overtaken-groups.ts'
 import { continuePass, type PassCallbacks, type VerifyPass } from './pass.ts'
 import { eventOf, hasExpired, totalOf } from './recorded-losses.ts'
+import type { WorkerGap } from './worker-gaps.ts'
 
 /*
  * Which lost events does one `verify` call report? Those that its own scan finds, and those that the verifier has
@@ -27,6 +28,7 @@ export type VerifyCall = {
 
 type Observers = {
   readonly onLosses?: PassCallbacks['onLosses'] | undefined
+  readonly onGaps?: PassCallbacks['onGaps'] | undefined
   readonly onRows?: PassCallbacks['onRows'] | undefined
   /** Is told about each scanned row. */
   readonly order?: OrderWatch
@@ -50,13 +52,17 @@ export async function findLosses(call: VerifyCall, observers: Observers): Promis
     addKeys(call, losses)
     return observers.onLosses?.(losses)
   }
+  const onGaps = (gaps: readonly WorkerGap[]): unknown => {
+    earlier?.noteGaps(gaps)
+    return observers.onGaps?.(gaps)
+  }
   const onRows = (images: readonly RowImage[]): unknown => {
     order?.noteRows(images)
     return observers.onRows?.(images)
   }
 
   const { signal, onProgress } = options
-  await continuePass(check, pass, { ...omitUndefined({ signal, onProgress }), onLosses, onRows })
+  await continuePass(check, pass, { ...omitUndefined({ signal, onProgress }), onLosses, onGaps, onRows })
   if (!pass.whole) {
     addUnchecked(pass.tally, 'the rest of the table: the call was stopped')
     return NONE_MISSED

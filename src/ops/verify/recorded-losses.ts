@@ -5,11 +5,13 @@ import { TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { Identity } from '../wiring/handler-records.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
+import { handlerHistories } from '../wiring/rollbacks.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Loss, VerifyContext } from './context.ts'
 import type { RelayedEvent } from './deliveries.ts'
 import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { CONCURRENT_READS } from './look-up.ts'
+import type { WorkerGap } from './worker-gaps.ts'
 
 /**
  * A lost event, as recorded by the verifier. The record omits the event's key, group and payload, so it contains no
@@ -30,7 +32,14 @@ export type RecordedLoss = EarlierLoss &
  * A count of lost events whose ids were not recorded, because the verifier already lists the maximum
  * (`MAX_LISTED_LOSSES`). Each count covers one consumer's events whose outbox rows expire in the same hour.
  */
-export type CountedLosses = Pick<RecordedLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
+export type CountedLosses = Pick<RecordedLoss, 'consumer' | 'ledgerTable' | 'expires'> & {
+  count: number
+  /**
+   * Set only for the events that these handlers of a worker have missed. They are always counted, because a recheck
+   * would need the row's key, which may be personal data.
+   */
+  readonly handlers?: readonly string[]
+}
 
 /** The recorded lost events as plain JSON: some listed individually, the rest only counted. */
 export type RecordedLosses = { readonly listed: RecordedLoss[]; readonly counted: CountedLosses[] }
@@ -116,24 +125,53 @@ function keptOf(event: RelayedEvent, { handlers }: UnaccountedEvent): Partial<Re
     life,
     type,
     sentAt,
-    expires: Number.isFinite(expires) ? Math.floor(expires / TTL_ROUNDING_MS) * TTL_ROUNDING_MS : undefined,
+    expires: roundedExpiry(expires),
     unowed: handlers.length === 0 ? { type, first } : undefined,
   })
 }
 
+function roundedExpiry(expires: number): number | undefined {
+  return Number.isFinite(expires) ? Math.floor(expires / TTL_ROUNDING_MS) * TTL_ROUNDING_MS : undefined
+}
+
+/** Counts those of the gaps that are reported as lost. */
+export function addGaps(counted: CountedLosses[], gaps: readonly WorkerGap[]): void {
+  for (const { row, found } of gaps.filter((gap) => gap.found.handlers.length > 0)) {
+    const expires = roundedExpiry((row.expires ?? Number.POSITIVE_INFINITY) * 1000)
+    addCount(
+      counted,
+      { consumer: found.consumer, ledgerTable: '', handlers: found.handlers, ...omitUndefined({ expires }) },
+      1,
+    )
+  }
+}
+
+/** False for the events that a worker's handlers have missed, once their removal is confirmed. */
+export function isStillOwed({ workers }: VerifyContext, { handlers }: CountedLosses): boolean {
+  const own = workers.flatMap((worker) => handlerHistories(worker)).filter(({ name }) => handlers?.includes(name))
+  return own.length === 0 || own.some(({ wasRolledBack }) => wasRolledBack)
+}
+
 function addLoss({ listed, counted }: RecordedLosses, loss: RecordedLoss): void {
   if (listed.length < MAX_LISTED_LOSSES) listed.push(loss)
-  else addCount(counted, loss, 1)
+  else addCount(counted, countOf(loss), 1)
 }
 
 export function addCount(counted: CountedLosses[], of: Omit<CountedLosses, 'count'>, count: number): void {
-  const { consumer, ledgerTable, expires } = of
+  const { consumer, ledgerTable, expires, handlers } = of
   const same = counted.find((one) => isSameKind(one, of))
   if (same !== undefined) same.count += count
-  else counted.push({ consumer, ledgerTable, count, ...(expires !== undefined && { expires }) })
+  else counted.push({ consumer, ledgerTable, count, ...omitUndefined({ expires, handlers }) })
+}
+
+/** The kind of count that a listed loss belongs to. */
+export function countOf({ consumer, ledgerTable, expires }: RecordedLoss): Omit<CountedLosses, 'count'> {
+  return { consumer, ledgerTable, ...omitUndefined({ expires }) }
 }
 
 export function isSameKind(one: Omit<CountedLosses, 'count'>, other: Omit<CountedLosses, 'count'>): boolean {
+  const isOfWorker = one.ledgerTable === ''
+  if (isOfWorker && one.handlers?.join() !== other.handlers?.join()) return false
   return one.expires === other.expires && one.consumer === other.consumer && one.ledgerTable === other.ledgerTable
 }
 
@@ -158,7 +196,9 @@ export function countsToCarryOver(
   const { now } = check.times()
   return before.counted.flatMap((some) => {
     const recipient = recipientOf(check, some)
-    if (recipient !== undefined && recipient.unknown === undefined && !wasDenied && !hasExpired(some, now)) return []
+    const wasChecked =
+      some.handlers !== undefined || (recipient !== undefined && recipient.unknown === undefined && !wasDenied)
+    if ((wasChecked && !hasExpired(some, now)) || !isStillOwed(check, some)) return []
 
     const isSame = (one: RecordedLoss | CountedLosses): boolean => isSameKind(one, some)
     const count = some.count - totalOf({ listed: found.listed.filter(isSame), counted: found.counted.filter(isSame) })

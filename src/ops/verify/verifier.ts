@@ -14,8 +14,10 @@ import { countLookedUp } from './format-findings.ts'
 import { idleRows, newWorkerWatch } from './idle-workers.ts'
 import { beginPass, continuePass } from './pass.ts'
 import {
+  addGaps,
   collectLosses,
   hasExpired,
+  isStillOwed,
   MAX_LISTED_LOSSES,
   mergeLosses,
   noLosses,
@@ -117,7 +119,8 @@ async function recheckAndBeginScan(check: VerifyContext, state: VerifierState): 
   const wereSomeResolved = remaining.length < losses.listed.length
   const mayClearCounted = wereSomeResolved && losses.counted.some((counted) => !hasExpired(counted, now))
 
-  const rechecked = { ...state, losses: { ...losses, listed: remaining } }
+  const counted = losses.counted.filter((some) => isStillOwed(check, some))
+  const rechecked = { ...state, losses: { listed: remaining, counted } }
   return beginScanIfDue(check, rechecked, isNewDay || mayClearCounted)
 }
 
@@ -163,7 +166,12 @@ function continueScan(
   const onProgress = (): void => {
     if (check.system.clock.now() >= end) stop.abort()
   }
-  return continuePass(check, pass, { signal: stop.signal, onProgress, onLosses: collectLosses(check, recorded, found) })
+  return continuePass(check, pass, {
+    signal: stop.signal,
+    onProgress,
+    onLosses: collectLosses(check, recorded, found),
+    onGaps: (gaps) => addGaps(found.counted, gaps),
+  })
 }
 
 /**

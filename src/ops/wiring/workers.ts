@@ -1,48 +1,83 @@
-import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { handlersOf } from './handler-names.ts'
-import type { DeployedConsumers, WiredConsumer } from './wiring.ts'
+import { type Manifest, type ManifestTable, readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
+import { WORKERS_PK } from '../../table/row.ts'
+import type { RowSummary } from '../row-summary.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { possibleRenames, renamedAmong } from './renames.ts'
+import { historyOf, subscribedHandlers } from './version-history.ts'
+import type { DeployedConsumers } from './wiring.ts'
 
-/** The versions of one worker. A worker stores its manifest when it starts, so they are never outdated. */
+/** A manifest, with the table that it was read from. For a worker, that can be the outbox table. */
+export type StoredManifest = Manifest & { readonly ledger: ManifestTable }
+
+/** The versions of the workers of one source. A worker stores its manifest when it starts, so they are not outdated. */
 export type WiredWorker = {
   readonly name: string
   /** Undefined if none of its versions has stored the source. */
   readonly source: string | undefined
-  readonly ledger: LedgerTable
   /** Most recently seen first. */
-  readonly manifests: readonly Manifest[]
+  readonly manifests: readonly StoredManifest[]
   readonly nextVersion: Manifest | undefined
 }
 
 type Others = Pick<DeployedConsumers, 'others'>
 
-/** Returns one worker for each ledger, name and source. Workers of one name can have other handlers for each source. */
-export function workersIn({ others }: Others): readonly WiredWorker[] {
-  const withoutQueue = others.filter(({ queueUrl }) => queueUrl === undefined)
-  const byName = Map.groupBy(withoutQueue, ({ ledger, name }) => `${ledger.tableName} ${name}`)
+/**
+ * Reads the workers' versions from the outbox table, with one query, and adds those that the ledgers have (`others`).
+ * Some stored versions are only there.
+ */
+export async function readWorkers(
+  { dynamo: client, outboxTable: tableName, clock }: CheckedSystem,
+  { others }: Others,
+  unchecked: SkippedChecks,
+): Promise<readonly WiredWorker[]> {
+  const inLedgers = others.filter(({ queueUrl }) => queueUrl === undefined)
+  if (tableName === undefined) return groupBySource(inLedgers)
 
-  return [...byName.values()].flatMap((all) => {
-    const stored = [...new Set(all.flatMap(({ source }) => source ?? []))]
-    return (stored.length === 0 ? [undefined] : stored).flatMap((source): WiredWorker | [] => {
-      const manifests = all.filter((one) => isOfSource(one, source, all))
-      const [last] = manifests
-      return last === undefined ? [] : { name: last.name, source, ledger: last.ledger, manifests, nextVersion: last }
-    })
+  const ledger = { client, tableName, clock, partition: WORKERS_PK }
+  const what = `the handlers of workers: that needs dynamodb:Query on table ${tableName}`
+  const read = (await ifAllowed(readManifests(ledger), what, unchecked)) ?? []
+  const inOutbox = read.map((manifest) => ({ ...manifest, ledger }))
+  return groupBySource([...inOutbox, ...inLedgers].sort((one, other) => other.lastSeen - one.lastSeen))
+}
+
+function groupBySource(all: readonly StoredManifest[]): readonly WiredWorker[] {
+  const sourcesOf = (same: (other: Manifest) => boolean): readonly string[] => [
+    ...new Set(all.filter(same).flatMap(({ source }) => source ?? [])),
+  ]
+  /** A manifest without a source belongs where its version has run since, or else its name. */
+  const placesOf = ({ source, version, name }: Manifest): readonly (string | undefined)[] => {
+    if (source !== undefined) return [source]
+    const guesses = [sourcesOf((one) => one.version === version), sourcesOf((one) => one.name === name)]
+    return guesses.find((sources) => sources.length > 0) ?? [undefined]
+  }
+
+  const placed = all.flatMap((manifest) => placesOf(manifest).map((source) => ({ source, manifest })))
+  const groups = Map.groupBy(placed, ({ source, manifest }) => JSON.stringify([source, source ?? manifest.name]))
+  return [...groups.values()].flatMap((group) => {
+    const [last] = group
+    const manifests = group.map(({ manifest }) => manifest)
+    return last ? { name: last.manifest.name, source: last.source, manifests, nextVersion: last.manifest } : []
   })
 }
 
-/** A manifest without a source counts for each one, unless its version has since stored only others. */
-function isOfSource(manifest: Manifest, source: string | undefined, all: readonly Manifest[]): boolean {
-  if (manifest.source !== undefined) return manifest.source === source
-
-  const sources = all.flatMap((one) => (one.version === manifest.version ? (one.source ?? []) : []))
-  return sources.length === 0 || sources.some((one) => one === source)
+/** Returns a handler's name in the worker's current version, which differs if the worker was renamed. */
+export function currentName(worker: WiredWorker, handler: string): string {
+  return worker.name + handler.slice(handler.indexOf('/'))
 }
 
-/** The names of all handlers that the consumers and workers have now. */
-export function deployedHandlers(
-  consumers: readonly Pick<WiredConsumer, 'handlers' | 'nextVersion'>[],
-  { others }: Others,
-): readonly string[] {
-  return [...consumers, ...workersIn({ others })].flatMap(handlersOf)
+/**
+ * Returns those of the handlers that a finished row has not reached, under any name. Returns none if the version that
+ * has finished it is unknown.
+ */
+export function skippedAmong(worker: WiredWorker, row: RowSummary, handlers: readonly string[]): readonly string[] {
+  const versions = historyOf(worker).byVersion.get(row.worker ?? '')
+  if (versions === undefined || row.state !== 'relayed') return []
+
+  const type = row.type ?? ''
+  const finished = [...subscribedHandlers(versions, type), ...row.accepted]
+  const underCurrentName = finished.map((name) => currentName(worker, name))
+  const lacking = handlers.filter((name) => !underCurrentName.includes(currentName(worker, name)))
+  const renamed = renamedAmong(possibleRenames(worker, type, lacking, finished))
+  return lacking.filter((name) => !renamed.includes(name))
 }

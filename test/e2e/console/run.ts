@@ -40,6 +40,7 @@ import {
   redriveHeldGroup,
   redriveOvertaken,
   separateOutput,
+  setAside,
   showDeployedPause,
 } from './true-lists.ts'
 import { reusePort } from './two-systems.ts'
@@ -91,6 +92,7 @@ const SCENES = [
   findExactName,
   listNames,
   separateOutput,
+  setAside,
   redriveHeldGroup,
   redriveOvertaken,
 ]

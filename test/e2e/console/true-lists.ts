@@ -181,6 +181,29 @@ export async function redriveHeldGroup(page: Page, folder: string): Promise<void
   say("a parked event's run and its error are in its own timeline")
 }
 
+export async function setAside(page: Page, folder: string): Promise<void> {
+  const pay = `on('order.placed', 'pay', ({ key }) => console.log('paid', key))`
+  await using shop = await openShop(
+    page,
+    folder,
+    `${pay}, on('order.placed', 'stock', () => { throw permanentError('no') })`,
+  )
+  for (const key of ['first', 'second']) await shop.write({ key, group: 'ann' })
+  await open(page, 'Dead letters')
+  await page.locator('td .parked').nth(1).waitFor()
+
+  await shop.save(pay)
+  await shows(page, 'Redrive its dead letters once it is back')
+  assert.equal(await page.getByRole('button', { name: 'Redrive …' }).count(), 0)
+  await examine(page, 'absent-handler')
+  await press(page, 'Set aside …')
+  await press(page, 'Set aside')
+  await shop.says('paid second')
+  await page.getByRole('heading', { name: 'Held groups' }).waitFor({ state: 'detached' })
+  await page.locator('td .dead').nth(1).waitFor()
+  say("a removed handler's dead letters are set aside, and its group goes on")
+}
+
 const GOES_ON = `on('order.placed', 'ship', ({ key }) => {
   if (key !== 'new' && !existsSync('fixed')) throw permanentError('no truck')
 }, { onDeadLetter: 'continue' })`

@@ -6,7 +6,7 @@ import { failureKind } from '../../../ops/failure-kind.ts'
 import { pluralize } from '../../../ops/format.ts'
 import { stateNameInListing } from '../../../ops/state-names.ts'
 import type { DeadItem } from '../../../ops/stored-messages/dead-item.ts'
-import { HOW_TO_RELEASE, waitingHandlers } from '../../../ops/stored-messages/held-groups.ts'
+import { absentHandlerOf, HOW_TO_RELEASE, waitingHandlers } from '../../../ops/stored-messages/held-groups.ts'
 import { useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import {
@@ -24,6 +24,7 @@ import {
   Time,
 } from '../parts.tsx'
 import { ResolveButtons } from '../resolve-buttons.tsx'
+import { SetAside } from '../set-aside.tsx'
 import { StatusContext } from '../status.ts'
 
 /**
@@ -45,6 +46,7 @@ function DeadLetters() {
   const { after } = useLocation().query
   const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}
+  const absent = new Set(status?.holds.map((hold) => absentHandlerOf(hold, status.deployed ?? [])))
 
   return (
     <>
@@ -70,7 +72,15 @@ function DeadLetters() {
       {status !== undefined && status.holds.length > 0 && (
         <section>
           <h2>Held groups</h2>
-          <p class="note">{HOW_TO_RELEASE}.</p>
+          {Array.from(absent, (handler) =>
+            handler === undefined ? (
+              <p key="" class="note">
+                {HOW_TO_RELEASE}.
+              </p>
+            ) : (
+              <SetAside key={handler} handler={handler} again={again} />
+            ),
+          )}
           <Table
             rows={status.holds}
             keyOf={({ id, handler }) => `${handler} ${id}`}

@@ -1,0 +1,62 @@
+import { useSignal } from '@preact/signals'
+import { commandLine } from '../../ops/command-line.ts'
+import { lettersText } from '../../ops/format.ts'
+import type { Resolved } from '../views/api.ts'
+import { postAction } from './api-client.ts'
+import { ConfirmDialog } from './confirm-dialog.tsx'
+import { ActionButton, Command, Name, useAbout } from './parts.tsx'
+
+type SetAsideProps = {
+  /** A handler that holds groups, although it is no longer deployed. */
+  readonly handler: string
+  /** Called when the dialog has closed. */
+  readonly again: () => Promise<void>
+}
+
+/** Offers to let the handler's groups go on. For a deployed system, it shows the CLI command instead of a button. */
+export function SetAside({ handler, again }: SetAsideProps) {
+  const { isDev } = useAbout()
+  const plan = useSignal<Resolved | undefined>(undefined)
+  const request = { select: { handler }, setAside: true }
+
+  const dryRun = async (): Promise<void> => {
+    plan.value = await postAction<Resolved>('redrive', { ...request, dryRun: true })
+  }
+
+  const close = (): void => {
+    plan.value = undefined
+    void again()
+  }
+
+  const confirm = async (): Promise<void> => {
+    await postAction<Resolved>('redrive', request)
+    close()
+  }
+
+  return (
+    <>
+      <p class="note">
+        <Name text={handler} /> is no longer deployed, so its events block their groups. Set them aside to let the
+        groups go on.
+      </p>
+      {isDev ? (
+        <div class="buttons">
+          <ActionButton run={dryRun}>Set aside …</ActionButton>
+        </div>
+      ) : (
+        <Command args={commandLine('redrive', [], { handler, 'set-aside': true })} />
+      )}
+      {plan.value && (
+        <ConfirmDialog
+          question={`Set ${lettersText(plan.value.planned, plan.value.counts)} aside?`}
+          action="Set aside"
+          needsReason={false}
+          confirm={confirm}
+          close={close}
+        >
+          <p>They stay dead letters, and the later events of their groups run without this handler.</p>
+        </ConfirmDialog>
+      )}
+    </>
+  )
+}

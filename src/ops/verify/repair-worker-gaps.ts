@@ -1,0 +1,144 @@
+import { forEachConcurrently } from '../../base/pool.ts'
+import { continuingHandlers } from '../../deployment/declaration.ts'
+import { formatSequence } from '../../event/event.ts'
+import type { HistoryEntry } from '../../table/history.ts'
+import { groupText, listGroups, pluralize } from '../format.ts'
+import type { Pace } from '../pace.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { groupRows } from '../store/dynamo-outbox-rows.ts'
+import { returnRowToWorker } from '../store/dynamo-row-changes.ts'
+import type { CheckedSystem } from '../system.ts'
+import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
+import { skippedAmong } from '../wiring/workers.ts'
+import { CONCURRENT_READS } from './look-up.ts'
+import { addGaps, type CountedLosses } from './recorded-losses.ts'
+import type { UnrepairedReason } from './repair.ts'
+import type { RepairFlags } from './repair-check.ts'
+import type { WorkerGap } from './worker-gaps.ts'
+
+/*
+ * What does `verify --repair` do with an event that a worker's handler has missed? A worker has no queue, so the row
+ * itself becomes pending again, with all other handlers marked as finished. The first rule that applies decides.
+ *
+ *   1. None of its skipped handlers is deployed.                                      removed
+ *   2. `force` is not set. The version that took it may have done the work itself.    may-repeat
+ *   3. A later event of its group runs first, and `outOfOrder` is not set.            overtaken
+ *   4. Otherwise.                                                                     sent
+ *
+ * Rules 2 and 3 do not apply to `replayable` handlers. Only `force` takes up an event that is not reported as lost.
+ */
+
+type Outcome = 'sent' | UnrepairedReason
+
+type Repair = RepairFlags & {
+  readonly report: (outcome: Outcome, how: { readonly isExcused: boolean }) => void
+  /** Absent in a dry run. */
+  readonly sending?: { readonly act: Omit<HistoryEntry, 'action'>; readonly pace: Pace }
+  readonly signal?: AbortSignal | undefined
+}
+
+export type GapRepair = {
+  /** Pass it the gaps in scan order. */
+  readonly repair: (gaps: readonly WorkerGap[]) => Promise<void>
+  /** The lost events that it has sent to all their handlers. */
+  readonly repaired: readonly CountedLosses[]
+  readonly warnings: () => readonly string[]
+}
+
+export function createGapRepair(system: CheckedSystem, options: Repair): GapRepair {
+  const { force, outOfOrder, report, sending, signal } = options
+  const overtakers = new Map<string, Promise<string | undefined>>()
+  const mayRepeat = new Map<string, number>()
+  const overtakenGroups = new Set<string>()
+  const repaired: CountedLosses[] = []
+
+  const isOvertaken = async (gap: WorkerGap, handler: string): Promise<boolean> => {
+    const place = `${handler} ${gap.row.pk}`
+    const overtaker = overtakers.get(place) ?? findOvertaker(system, gap, handler)
+    overtakers.set(place, overtaker)
+    return ((await overtaker) ?? '') > gap.row.sk
+  }
+
+  const decide = async (gap: WorkerGap, handlers: readonly string[]): Promise<Outcome> => {
+    if (handlers.length === 0) return 'removed'
+
+    const runOnce = handlers.filter((name) => !isReplayable(gap, name))
+    for (const name of runOnce) mayRepeat.set(name, (mayRepeat.get(name) ?? 0) + 1)
+    if (runOnce.length > 0 && !force) return 'may-repeat'
+
+    for (const name of outOfOrder ? [] : runOnce) {
+      if (!(await isOvertaken(gap, name))) continue
+      overtakenGroups.add(groupText(gap.row))
+      return 'overtaken'
+    }
+    return 'sent'
+  }
+
+  const repairOne = async (gap: WorkerGap): Promise<Outcome> => {
+    const { worker, row, skipped, found } = gap
+    const current = nextHandlers(worker, row.type)
+    const handlers = skipped.filter((name) => current.includes(name))
+    const outcome = signal?.aborted ? 'stopped' : await decide(gap, handlers)
+    if (outcome !== 'sent') return outcome
+
+    if (sending !== undefined) {
+      const took = subscribedHandlers(historyOf(worker).byVersion.get(row.worker ?? '') ?? [], row.type)
+      const finished = [...took, ...current].filter((name) => !handlers.includes(name))
+      await sending.pace()
+      if ((await returnRowToWorker(system, row, { action: 'redrive', ...sending.act }, finished)) === 'changed')
+        return 'unknown'
+    }
+    if (!found.handlers.every((name) => handlers.includes(name))) return 'removed'
+
+    addGaps(repaired, [gap])
+    return 'sent'
+  }
+
+  return {
+    repair: async (gaps) => {
+      const chosen = gaps.filter(({ found }) => force || found.handlers.length > 0)
+      await forEachConcurrently(Map.groupBy(chosen, ({ row }) => row.pk).values(), CONCURRENT_READS, async (group) => {
+        for (const gap of group) report(await repairOne(gap), { isExcused: gap.found.handlers.length === 0 })
+      })
+      overtakers.clear()
+    },
+    repaired,
+    warnings: () => [
+      ...Array.from(
+        mayRepeat,
+        ([name, events]) =>
+          `A version without ${name} took ${pluralize(events, 'event')}, and may have done that work in other code.`,
+      ),
+      ...(overtakenGroups.size === 0
+        ? []
+        : [
+            `In a worker, later events of ${listGroups([...overtakenGroups])} have run. An older event could overwrite their work. See "Later events" in the runbook.`,
+          ]),
+    ],
+  }
+}
+
+function isReplayable({ worker }: WorkerGap, handler: string): boolean {
+  return worker.nextVersion?.handlers.some((one) => `${worker.name}/${one.name}` === handler && one.replayable) === true
+}
+
+/**
+ * Returns the sort key of the group's newest event that has run in the handler. An event that the handler does not take
+ * counts if it has run at all, unless the handler says `'continue'`.
+ */
+async function findOvertaker(system: CheckedSystem, gap: WorkerGap, handler: string): Promise<string | undefined> {
+  const { worker, row } = gap
+  const { source, group } = row
+  if (source === undefined || group === undefined) return undefined
+
+  const continues = worker.nextVersion !== undefined && continuingHandlers(worker.nextVersion).includes(handler)
+  const hasRun = (later: RowSummary): boolean => {
+    const isFinished = later.state === 'relayed' && later.history.at(-1)?.action !== 'discard'
+    if (!nextHandlers(worker, later.type).includes(handler)) return isFinished && !continues
+    return later.accepted.includes(handler) || (isFinished && skippedAmong(worker, later, [handler]).length === 0)
+  }
+
+  const range = { from: formatSequence(Number(row.sk) + 1), descending: true }
+  for await (const later of groupRows(system, { source, group }, range)) if (hasRun(later)) return later.sk
+  return undefined
+}

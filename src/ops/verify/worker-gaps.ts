@@ -1,0 +1,77 @@
+import type { AttributeItem } from '../../aws/marshal.ts'
+import { keyOf, type RowImage, textOf } from '../../table/read-row.ts'
+import { rowNames, rowState } from '../../table/row.ts'
+import { readSent } from '../../table/sent.ts'
+import type { RowSummary } from '../row-summary.ts'
+import { foundRow } from '../store/dynamo-outbox-rows.ts'
+import { awaitedHandlers, handlerHistories, isAwaited } from '../wiring/rollbacks.ts'
+import { skippedAmong, type WiredWorker } from '../wiring/workers.ts'
+import { addNote, addUnaccounted, type UnaccountedEvent, type VerifyTally } from './findings.ts'
+import { awaitedNote } from './removed-handlers.ts'
+
+/*
+ * Which events has a handler of a worker missed? A worker loses no row, but a version without the handler finishes rows
+ * without it. The verifier cannot read a worker's ledger, so each finished row names the version that has finished it.
+ * A current or awaited handler was *skipped* if all of this is true:
+ *
+ *   1. It had run before the row was finished.
+ *   2. That version lacks it, also under another name, and the row does not list it as finished (`accepted`).
+ *   3. The row was neither discarded nor erased.
+ *
+ * The event is unaccounted if such a handler was rolled back.
+ */
+
+/** A worker's finished row that has skipped some handlers. */
+export type WorkerGap = {
+  readonly worker: WiredWorker
+  readonly row: RowSummary
+  /** `handlers` are the skipped handlers that were rolled back. Without any, the event is not reported as lost. */
+  readonly found: UnaccountedEvent
+  readonly skipped: readonly string[]
+}
+
+/** Returns the gaps among scanned rows, in scan order, and adds them to `tally`. It sends no request. */
+export function countWorkerGaps(
+  workers: readonly WiredWorker[],
+  images: readonly RowImage[],
+  tally: VerifyTally,
+): readonly WorkerGap[] {
+  const gaps = images.flatMap((image) => gapIn(workers, image) ?? [])
+  for (const { worker, row, found, skipped } of gaps) {
+    for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
+    if (found.handlers.length === 0) continue
+
+    tally.checked += 1
+    addUnaccounted(tally, found)
+    for (const name of awaitedHandlers(worker, row.type ?? ''))
+      if (found.handlers.includes(name)) addNote(tally, awaitedNote(name))
+  }
+  return gaps
+}
+
+function gapIn(workers: readonly WiredWorker[], image: RowImage): WorkerGap | undefined {
+  const key = keyOf(image)
+  if (key === undefined || image['worker'] === undefined || rowState(textOf(image['shard'])) !== 'relayed')
+    return undefined
+
+  const source = rowNames(key)?.source
+  const worker = workers.find((one) => one.source === source)
+  const row = worker && foundRow(image as AttributeItem)[0]?.summary
+  if (worker === undefined || row === undefined) return undefined
+  if (row.forgotten !== undefined || row.history.at(-1)?.action === 'discard') return undefined
+
+  // The row stores whole seconds.
+  const finishedAt = (readSent(image)?.at ?? 0) + 999
+  const owing = handlerHistories(worker, row.type ?? '').filter(
+    (one) => (!one.isAbsent || isAwaited(one)) && one.from !== undefined && one.from <= finishedAt,
+  )
+  const skipped = skippedAmong(
+    worker,
+    row,
+    owing.map(({ name }) => name),
+  )
+  if (skipped.length === 0) return undefined
+
+  const handlers = owing.filter((one) => one.wasRolledBack && skipped.includes(one.name)).map(({ name }) => name)
+  return { worker, row, skipped, found: { id: row.id, consumer: worker.name, handlers: handlers.sort() } }
+}
