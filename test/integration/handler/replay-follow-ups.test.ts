@@ -364,6 +364,26 @@ describe('the replay of a handler that works in pages', () => {
     expect([saved(), await reasons(shop)]).toEqual([before, [REFUSED]])
   })
 
+  it.each([
+    ['neither its items nor its events', {}, { items: 2, events: 2, reasons: [REFUSED] }],
+    ['both, with `withEvents`', { withEvents: true }, { items: 6, events: 6, reasons: [] }],
+  ])('saves %s if these have no keys, and it finds more work', async (_, options, expected) => {
+    const shop = openShop()
+    const payOut =
+      (pages: number, version: string) =>
+      ({ ctx }: Run) => {
+        const page: number = ctx.cursor ?? 1
+        return ctx.commit([put(`${version}${page}`)], { events: [RECEIPT], next: page < pages && page + 1 })
+      }
+    shop.handle = payOut(2, 'first')
+    await shop.order([1])
+    await shop.run(MINUTE)
+    shop.handle = payOut(4, 'again')
+    await replayAll(shop, options)
+    const [items, events] = [shop.orders.items().length, rowsOf(shop, 'receipt.due').length]
+    expect({ items, events, reasons: await reasons(shop) }).toEqual(expected)
+  })
+
   it('waits without using an attempt if it cannot read the earlier pages', async () => {
     const { shop, saved } = await openPaged([[1], [2]])
     shop.consumer.once(asks('BatchGetItem', '0000000000000005'), refused('ThrottlingException'))
