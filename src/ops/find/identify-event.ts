@@ -7,6 +7,7 @@ import { eventIdOf, eventOfRow, mayHaveOtherId, onlyId, readEventById } from './
 import { isIdPrefix, isOwnId, spellingsOf } from './pasted-id.ts'
 import {
   type EventCandidate,
+  requireScanned,
   type Search,
   type SearchOptions,
   searchIndex,
@@ -93,6 +94,7 @@ export async function identifyEvent(
     return isRejected ? { status: 'ambiguous', text } : { status: 'resolved', id }
   }
 
+  requireScanned(query.search)
   if (query.prefix === text)
     throw new OutboxError('INVALID_SETTING', withUnread(unknownPrefixText(text, options), system))
   return { status: 'resolved', id: uuid ?? text }
@@ -116,7 +118,15 @@ function queryFor(text: string, options: SearchOptions, prefixRule: PrefixRule):
   const checksKeys = prefixRule === 'unless-known-key' || prefixRule === 'unless-possible-key'
   const mayBeKey = checksKeys && shortPrefixIn(text) !== undefined
   const keys = trackKeyClashes(mayBeKey ? [text] : [])
-  return { text, spellings, prefix, prefixRule, mayBeKey, keys, search: { ...options, unchecked: new Set() } }
+  return {
+    text,
+    spellings,
+    prefix,
+    prefixRule,
+    mayBeKey,
+    keys,
+    search: { ...options, unchecked: new Set(), partlyRead: new Set() },
+  }
 }
 
 /** An event from another program can have two ids: its own, and `source/id` in the ledger. Both count. */

@@ -1,3 +1,4 @@
+import { OutboxError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
@@ -116,6 +117,15 @@ export function partlyReadText({ partlyRead, scanLedgers }: Omit<Search, 'unchec
   if (!partlyRead?.size) return undefined
   const cure = scanLedgers ? '--scan needs dynamodb:Scan' : 'Add --scan'
   return `Not all of ${[...partlyRead].join(', ')} was searched. ${cure} to read the whole ledger.`
+}
+
+/** Throws `INVALID_USE` if IAM has denied the scan that `scanLedgers` asks for. Call it before reporting "not found". */
+export function requireScanned({ partlyRead, scanLedgers }: Search): void {
+  if (!scanLedgers || !partlyRead?.size) return
+  throw new OutboxError(
+    'INVALID_USE',
+    `Missing permission: dynamodb:Scan on table ${[...partlyRead].join(', ')}. The event was not found without that scan, but it may exist.`,
+  )
 }
 
 /** Adds to the message for an unknown event what the search has not read. */
