@@ -118,6 +118,7 @@ const CONCURRENCY = 8
  * stored dead letters and cursors, and the dead-letter queues. The payloads are gone from these places if the report
  * has neither `remains` nor `unchecked`. A group does not include the timers and scheduled events that a producer
  * wrote, so forget those one by one. For a key, a group or a sequence number, a ledger above 1 MB needs `scanLedgers`.
+ * For a key, it also scans the outbox table. Above 1 MB, that needs `onEstimate` or `scanLedgers`.
  *
  * A key, or a group and sequence number, selects every event that has used it, including an earlier event that is still
  * a dead letter.

@@ -66,18 +66,20 @@ it.each([
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
-it('after a discard, `search` finds that row', async () => {
+it.each([
+  ['a small table', false],
+  ['a large table, where it needs --scan', true],
+])('after a discard, `forget` erases that row by its key in %s', async (_, isLarge) => {
   const shop = await openWithDeadRow(31)
   await writeAndWork(shop, 'secret-new')
   await shop.type(`discard --all --reason "test" ${WORKERS} --yes`, 0)
 
-  await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
-  expect(tablesWith(shop, 'secret-old')).toEqual(['outbox'])
-
-  const page = await shop.read('operate/forget.md')
-  page.says('Look for its `key` in `search --data --scan --json`, and forget it by its `id`')
-  const { events } = JSON.parse((await shop.type(`search --data --scan --json ${WORKERS}`, 0)).out)
-  for (const { id, key } of events) if (key === KEY) await shop.type(`forget ${id} ${WORKERS} --yes`, 0)
+  if (isLarge) {
+    shop.enlargeTables()
+    const { words } = await shop.type(`forget shop ${KEY} ${WORKERS} --yes`, 1)
+    expect(words).toContain('only a scan of the outbox table finds it. Add --scan')
+    await shop.type(`forget shop ${KEY} --scan ${WORKERS} --yes`, 0)
+  } else await shop.type(`forget shop ${KEY} ${WORKERS} --yes`, 'any')
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
