@@ -1,9 +1,15 @@
 import { formatTime, shellQuote } from '../../ops/format.ts'
 import type { ListedReplay } from '../../ops/replay/dynamo-replay-record.ts'
+import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
 import type { ReplayOptions } from '../../ops/replay/replay.ts'
 import type { ReplayObserver } from '../../ops/replay/send-all.ts'
 import { readRelatedReplays } from '../../ops/replay/unfinished.ts'
-import { expiredEventsText, HORIZON_SLACK_MS, readHorizon } from '../../ops/replay/warnings/dynamo-horizon.ts'
+import {
+  expiredEventsText,
+  HORIZON_SLACK_MS,
+  readHorizon,
+  type TtlHorizon,
+} from '../../ops/replay/warnings/dynamo-horizon.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { type Rename, renamesSince } from '../../ops/wiring/renames.ts'
 import type { WiredConsumer } from '../../ops/wiring/wiring.ts'
@@ -11,6 +17,7 @@ import type { Io } from '../io.ts'
 import { type Block, printToStderr } from '../report.ts'
 import { describeReplayGaps, emptyPeriodNotice } from './render-gaps.ts'
 import { MISSING_SKIPS } from './replay-report.ts'
+import { IDS_IN_COMMAND } from './send-discarded.ts'
 
 type ReplayNotices = {
   readonly observer: ReplayObserver
@@ -20,6 +27,10 @@ type ReplayNotices = {
   readonly continuation: readonly Block[]
   readonly isPeriodEmpty: boolean
   readonly hasMissing: () => boolean
+  /** With `--missing`: the first events that were skipped as discarded. */
+  readonly discarded: readonly DiscardedEvent[]
+  /** After a replay without a period: since when it has sent the events, if older ones have expired. */
+  readonly coverage: readonly Block[]
 }
 
 /**
@@ -27,11 +38,13 @@ type ReplayNotices = {
  * operator can still press Ctrl-C. If a read for a notice fails, the replay continues without that notice.
  */
 export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOptions, scan: boolean): ReplayNotices {
-  const { dryRun, events, group, missing, withEvents, withDiscarded } = request
+  const { dryRun, events, group, missing, withEvents } = request
   const isEstimate = dryRun && !scan && group === undefined
   const emptyPeriod = emptyPeriodNotice(request, system.clock.now())
   const unsaid: Block[] = []
   const continuation: Block[] = []
+  const coverage: Block[] = []
+  const discarded: DiscardedEvent[] = []
   const seen = { finished: false, missing: false, gaps: false }
 
   const say = (notice: Block, section = unsaid): void => {
@@ -49,7 +62,12 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
     say(await readContinuationNotice(system, request), continuation)
     // Once `--missing` or a dry run with --from reads events, its report has the horizon under "Not checked".
     const isInReport = !isEstimate && (missing || (dryRun && request.from !== undefined))
-    if (!isInReport) say(await readHorizonNotice(system, consumer, request))
+    const horizon = isInReport ? undefined : await readHiddenHorizon(system, consumer, request)
+    if (horizon === undefined) return
+
+    say(`! This replay can miss ${expiredEventsText(horizon)}.`)
+    if (!dryRun && (request.from ?? request.to) === undefined)
+      coverage.push(`It covers only the events since ${formatTime(horizon.at)}. Older events have expired.`)
   }
 
   const onChosen: ReplayObserver['onChosen'] = (handlers) => {
@@ -65,13 +83,18 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
     seen.gaps = true
   }
 
+  const onDiscarded = (event: DiscardedEvent): void => {
+    if (discarded.length <= IDS_IN_COMMAND) discarded.push(event)
+  }
+
   return {
-    observer: { onStart, onChosen, onGaps },
+    observer: { onStart, onChosen, onGaps, onDiscarded },
     unsaid,
     continuation,
     isPeriodEmpty: emptyPeriod !== undefined,
-    // `--missing` cannot be combined with `--with-discarded`.
-    hasMissing: () => seen.missing && !withDiscarded,
+    hasMissing: () => seen.missing,
+    discarded,
+    coverage,
   }
 }
 
@@ -108,12 +131,12 @@ function howToStartOver({ from = 0 }: ReplayOptions): string {
   return `begin one second earlier, with --from ${new Date(from - 1000).toJSON()}`
 }
 
-/** Says if the period begins before the oldest events that the outbox table keeps. */
-async function readHorizonNotice(
+/** Returns the horizon if the period begins before the oldest events that the outbox table keeps. */
+async function readHiddenHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer,
   { from = 0 }: ReplayOptions,
-): Promise<Block> {
+): Promise<TtlHorizon | undefined> {
   const horizon = await readHorizon(system, consumer, { from: from + HORIZON_SLACK_MS }).catch(() => undefined)
-  return horizon?.hidesEvents && `! This replay can miss ${expiredEventsText(horizon)}.`
+  return horizon?.hidesEvents ? horizon : undefined
 }

@@ -2,12 +2,14 @@ import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { formatTime, pluralize, scanText } from '../../ops/format.ts'
 import { isRefusal } from '../../ops/replay/check-replayable.ts'
+import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
 import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
 import { isKept } from '../../ops/replay/replay-summary.ts'
 import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { addYes, type Block, finalReport, notChecked, verbatim } from '../report.ts'
 import { describeNotSent, describePlanned, KEPT, nameOfReason } from './render-replayed.ts'
+import { adviseOnDiscarded } from './send-discarded.ts'
 
 type Run = {
   readonly request: ReplayOptions
@@ -20,13 +22,15 @@ type Run = {
   readonly notices: Block
   readonly continuation: Block
   readonly hasMissing: boolean
+  readonly discarded: readonly DiscardedEvent[]
+  readonly coverage: Block
   readonly target: Block
 }
 
 /** The final report of `replay`. */
 export function describeReplay(
   summary: ReplaySummary,
-  { request, plan, said, hints, notices, continuation, hasMissing, target }: Run,
+  { request, plan, said, hints, notices, continuation, hasMissing, discarded, coverage, target }: Run,
 ): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
   const { dryRun, missing, force } = request
@@ -34,10 +38,14 @@ export function describeReplay(
   const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
 
   return finalReport({
-    verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
+    verdict:
+      plan === undefined
+        ? [verdictOf(summary, request), summary.ended === undefined && coverage]
+        : describePlan(plan, request),
     list: [
       describePlanned(events, replayed - notTaken),
       isNamed ? describeNotSent(events, request) : adviseOnLeft(summary, request),
+      missing && !isNamed && adviseOnDiscarded(summary, request, discarded),
       target,
     ],
     dangers: [

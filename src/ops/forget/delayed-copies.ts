@@ -1,7 +1,7 @@
 import { lastDue, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { NAMED_ROUND } from '../replay/choose-named.ts'
+import { NAMED_ROUND } from '../replay/rounds.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ownLedgerEntries } from '../wiring/expected-deliveries.ts'
 import { progressAmong } from '../wiring/handler-progress.ts'

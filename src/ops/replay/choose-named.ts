@@ -7,6 +7,7 @@ import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { isKept, type KeptReason, type NotSent } from './replay-summary.ts'
+import { aboveDiscard, NAMED_ROUND } from './rounds.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
 
 /*
@@ -23,13 +24,6 @@ import type { ReplayOptions } from './selection/replay-options.ts'
  *   8. The handler has started the replay, and so has finished it.        replayed
  *   9. Otherwise.                                                         send
  */
-
-/**
- * The round of every replay of named events, except with `again`. It is above any count of redrives, and below the
- * round of any other replay, which is a time. So the consumer runs an event once, however many lists name it, and even
- * if they are all still queued. Stored in the ledger: never change it.
- */
-export const NAMED_ROUND = 100_000
 
 /** An event that a handler gets, with the handler's ledger row. `wasReplayed`: some replay has run it before. */
 export type ChosenDelivery = HandlerRow & { readonly event: DeliveredRow; readonly wasReplayed: boolean }
@@ -85,7 +79,8 @@ export function chooseNamed(
       const decision = decide(handler, facts)
       if (decision === 'send') {
         notice?.({ ...handler, event, wasReplayed: isDone(handler.own) && hasReached(handler, storedNamedRound) })
-        subscribers.push({ ...subscriberOf(handler), round: aboveDiscard(handler, roundToSend) })
+        const asMissing = choice?.subscribers.find(({ name }) => name === handler.name)
+        subscribers.push(asMissing ?? { ...subscriberOf(handler), round: aboveDiscard(handler, roundToSend) })
       } else passedOver.push({ name: handler.name, because: decision })
     }
 
@@ -102,7 +97,8 @@ function decide(handler: HandlerRow, { missing, kept, withDiscarded, replayRound
   const { name, own, row } = handler
   if (missing?.includes(name)) return 'send'
   if (stateOf(row) === 'forgotten') return 'forgotten'
-  if (stateOf(row) === 'discarded') return withDiscarded ? 'send' : 'discarded'
+  if (stateOf(row) === 'discarded' && !withDiscarded) return 'discarded'
+  if (stateOf(row) === 'discarded') return missing === undefined ? 'send' : (kept ?? 'finished')
   if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
   if (missing !== undefined) return isDone(own) ? 'finished' : (kept ?? 'too-old')
 
@@ -126,9 +122,4 @@ function passOverAll(handlers: readonly string[], because: NotSent): HandlerChoi
 
 function hasReached({ own }: HandlerRow, round: number): boolean {
   return (own?.round ?? 0) >= round
-}
-
-/** A discard can raise the row's round, in order to stop messages that are still queued. Ours must be above that. */
-function aboveDiscard({ own }: HandlerRow, round: number): number {
-  return own !== undefined && stateOf(own) === 'discarded' ? Math.max(round, own.round + 1) : round
 }

@@ -41,7 +41,7 @@ export function createQueueSender(
   { sqs, clock }: CheckedSystem,
   queueUrl: string,
   record: ReplayRecord,
-  { missing, withEvents }: ReplayOptions,
+  { withEvents }: ReplayOptions,
 ): Send {
   const publisher = createSqsPublisher({ client: sqs, queueUrl, name: 'replay' })
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
@@ -51,9 +51,8 @@ export function createQueueSender(
 
   return async (row, handlers, round = record.round) => {
     // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
-    // delivery has round 0. `replay --missing` sends round 0 again, so a handler that has finished the event in the
-    // meantime drops the message as a duplicate.
-    const rerun = encodeRerun({ round: missing ? 0 : round, handlers, ...(withEvents && { events: true }) })
+    // delivery has round 0.
+    const rerun = encodeRerun({ round, handlers, ...(withEvents && { events: true }) })
     const message = {
       ...outgoingMessage(row),
       deduplicationId: sha256(`${record.name} ${round} ${keyText(row)}`),

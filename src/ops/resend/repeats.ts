@@ -2,8 +2,9 @@ import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { wasHandled } from '../../ledger/format/state.ts'
 import type { RowKey } from '../../table/row.ts'
 import { pluralize } from '../format.ts'
-import { formerNames } from '../wiring/renames.ts'
+import { formerNames, unlistedNames } from '../wiring/renames.ts'
 import { isReplayable } from '../wiring/replayable.ts'
+import { knownSince } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { watchLedgerAge } from './dynamo-ledger-age.ts'
 
@@ -29,6 +30,8 @@ export type UnfinishedEvent = {
   readonly handlers: readonly string[]
   /** Returns the event's ledger rows for these names. */
   readonly readRows: (names: readonly string[]) => Promise<readonly LedgerRow[]>
+  /** Returns all names that have a ledger row for the event. */
+  readonly readNames: () => Promise<readonly string[]>
   readonly wasSentElsewhere?: boolean
   /** The handlers that were not part of the version that took it. */
   readonly skipped?: readonly string[] | undefined
@@ -73,9 +76,13 @@ export function createRepeatCheck(consumer: WiredConsumer): RepeatCheck {
   return { check, warnings }
 }
 
-/** Case 1. It makes no request for a handler without former names. */
+/** Case 1. It makes a request only if a handler has former names, or may have. */
 async function findFormerWork(consumer: WiredConsumer, event: UnfinishedEvent): Promise<readonly Cause[]> {
-  const renames = event.handlers.flatMap((name) => formerNames(consumer, name, event.type))
+  const names = event.first < knownSince(consumer) ? await event.readNames() : []
+  const renames = event.handlers.flatMap((name) => [
+    ...formerNames(consumer, name, event.type),
+    ...unlistedNames(consumer, name, names),
+  ])
   if (renames.length === 0) return []
 
   const rows = await event.readRows([...new Set(renames.map(({ other }) => other))])

@@ -1,6 +1,6 @@
 import { isFifo } from '../../base/queue-urls.ts'
 import type { RowImage } from '../../table/read-row.ts'
-import { rowNames } from '../../table/row.ts'
+import { type RowKey, rowNames } from '../../table/row.ts'
 import { groupText, listGroups } from '../format.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isReplayable } from '../wiring/replayable.ts'
@@ -35,6 +35,8 @@ type Command = {
 export type ResendRule = {
   /** Returns why the event must be kept, if it must. Call it for a group's events in order, before each is sent. */
   readonly check: (event: UnfinishedEvent) => Promise<Hazard | undefined>
+  /** Applies only rule 4, and remembers nothing. */
+  readonly isOvertaken: (event: Pick<UnfinishedEvent, 'key' | 'type' | 'handlers'>) => Promise<boolean>
   /** Whether `check` ensures that this handler gets its events in order. */
   readonly keepsOrder: (handler: string) => boolean
   /** Says what `check` has found. Each warning names at most `maxGroups` groups. Default: all. */
@@ -47,7 +49,7 @@ export function createResendRule(system: CheckedSystem, consumer: WiredConsumer,
   const isOrdered = !outOfOrder && isFifo(consumer.queueUrl)
   const keepsOrder = (handler: string): boolean => isOrdered && !isReplayable(consumer, handler)
   const repeats = createRepeatCheck(consumer)
-  const isOvertaken = createOvertakingCheck(system, consumer, {
+  const runsLate = createOvertakingCheck(system, consumer, {
     covers,
     countsOtherHandlers: kind === 'repair',
     repeatsFormerNames: kind === 'missing' && force,
@@ -55,9 +57,18 @@ export function createResendRule(system: CheckedSystem, consumer: WiredConsumer,
   const keptGroups = new Map<string, Hazard>()
   const overtakenGroups: string[] = []
 
+  const placeOf = (key: RowKey) => {
+    const names = rowNames(key)
+    return isOrdered && names !== undefined && 'group' in names ? names : undefined
+  }
+
+  const isOvertaken: ResendRule['isOvertaken'] = async ({ key, type, handlers }) => {
+    const place = placeOf(key)
+    return place !== undefined && runsLate({ ...place, type }, handlers.filter(keepsOrder))
+  }
+
   const check: ResendRule['check'] = async (event) => {
-    const names = rowNames(event.key)
-    const place = isOrdered && names !== undefined && 'group' in names ? names : undefined
+    const place = placeOf(event.key)
     const keep = (hazard: Hazard): Hazard => {
       if (place !== undefined) keptGroups.set(event.key.pk, hazard)
       return hazard
@@ -67,8 +78,7 @@ export function createResendRule(system: CheckedSystem, consumer: WiredConsumer,
     const mayRepeat = await repeats.check(event)
     if (keptGroups.has(event.key.pk)) return keptGroups.get(event.key.pk)
     if (mayRepeat && !force) return keep('may-repeat')
-    if (place === undefined) return undefined
-    if (!(await isOvertaken({ ...place, type: event.type }, event.handlers.filter(keepsOrder)))) return undefined
+    if (place === undefined || !(await isOvertaken(event))) return undefined
 
     overtakenGroups.push(groupText(place))
     return keep('overtaken')
@@ -83,5 +93,5 @@ export function createResendRule(system: CheckedSystem, consumer: WiredConsumer,
     ]
   }
 
-  return { check, keepsOrder, warnings }
+  return { check, isOvertaken, keepsOrder, warnings }
 }

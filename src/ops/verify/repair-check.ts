@@ -1,6 +1,7 @@
 import type { RowImage } from '../../table/read-row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { createResendRule, type Hazard, type ResendRule } from '../resend/resend-rule.ts'
+import { namesOf } from '../wiring/handler-records.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { nextHandlers } from '../wiring/version-history.ts'
 import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
@@ -60,6 +61,7 @@ export function createRepairCheck(check: VerifyContext, flags: RepairFlags, orde
         ...event,
         handlers: isForAll ? allHandlers(recipient, event.type) : fromOutbox,
         readRows: async (names) => handlerRecordsOf(names, handlerRecords).flatMap(({ row }) => row ?? []),
+        readNames: async () => namesOf(handlerRecords),
         skipped,
       })
       if (hazard !== undefined) return hazard

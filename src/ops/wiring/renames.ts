@@ -1,6 +1,7 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isRival } from '../../ledger/manifests/rivals.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
+import { consumerPart } from '../system.ts'
 import { handlersOf, typesOfHandler } from './handler-names.ts'
 import { historyOf, nextHandlers } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
@@ -52,6 +53,21 @@ export function formerNames(
     .flatMap((one) =>
       possibleRenames(consumer, type, [name], [one.name]).map((pair) => ({ ...pair, until: one.until })),
     )
+}
+
+/**
+ * Pairs a deployed handler with those of `names` that its consumer has neither now nor in any manifest. They are from
+ * before the first manifest, so nothing rules out a rename.
+ */
+export function unlistedNames(consumer: WiredConsumer, name: string, names: readonly string[]): readonly Rename[] {
+  const deployed = [consumer, ...(consumer.namesakes ?? [])].flatMap(handlersOf)
+  if (!deployed.includes(name)) return []
+
+  const { handlers } = historyOf({ manifests: consumer.manifests ?? [] }).ofType()
+  const isListed = (other: string): boolean => deployed.includes(other) || handlers.some((one) => one.name === other)
+  return names
+    .filter((other) => consumerPart(other) === consumerPart(name) && !isListed(other))
+    .map((other) => ({ name, other }))
 }
 
 /** Returns each former name that may have run since `time`, for any type of the handler, once. */
