@@ -1,6 +1,6 @@
 import { Annotations } from 'aws-cdk-lib'
-import type { CfnFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct } from 'constructs'
+import { functionResourceOf, underlyingFunction } from './underlying-function.ts'
 
 const OLDEST_NODE = 22
 
@@ -9,11 +9,9 @@ const OLDEST_NODE = 22
  * local Node.js, so they would not notice. The check runs at synthesis, because an aspect may still change the runtime.
  */
 export function warnOfOldRuntime(user: object): void {
-  // A version or alias stores its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
-  const own: unknown = Reflect.get(user, 'lambda') ?? Reflect.get(user, 'lambdaFunction') ?? user
-  if (!Construct.isConstruct(own)) return
-  const resource = own.node.defaultChild as CfnFunction | undefined
-  if (resource?.cfnResourceType !== 'AWS::Lambda::Function') return
+  const own = underlyingFunction(user)
+  const resource = functionResourceOf(user)
+  if (resource === undefined || !Construct.isConstruct(own)) return
 
   own.node.addValidation({
     validate: () => {

@@ -5,6 +5,7 @@ import type { Construct } from 'constructs'
 import { SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
 import { ACTIONS, grantActions } from './grants.ts'
 import { withinPolicyLimits } from './operator-policies.ts'
+import { functionResourceOf, underlyingFunction } from './underlying-function.ts'
 
 /**
  * Lets the grantee read the SSM parameters in which the constructs publish the names of their tables, queues and
@@ -60,9 +61,8 @@ export function withFunctions(
  * if the function has no explicit log group.
  */
 function logGroupArn(handler: IFunction): string {
-  // A version or alias stores its underlying function in the `lambda` property.
-  const { lambda = handler } = handler as { readonly lambda?: IFunction }
-  const config = (lambda.node.defaultChild as CfnFunction | undefined)?.loggingConfig
+  const lambda = underlyingFunction(handler)
+  const config = functionResourceOf(handler)?.loggingConfig
   const { logGroup = `/aws/lambda/${lambda.functionName}` } = (config ?? {}) as CfnFunction.LoggingConfigProperty
 
   return Stack.of(lambda).formatArn({

@@ -1,11 +1,12 @@
 import { Annotations, Duration } from 'aws-cdk-lib'
-import type { CfnFunction, IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { invalidSetting } from '../../src/base/options.ts'
 import { ON_MANAGED_INSTANCES } from '../../src/deployment/declaration.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
 import { warnOfOldRuntime } from '../old-runtime.ts'
 import { sharedWeakMap } from '../shared-state.ts'
+import { functionResourceOf } from '../underlying-function.ts'
 
 /**
  * A Lambda function that is defined in this CDK app, not imported. It is recognized by its `addEnvironment` method,
@@ -54,15 +55,6 @@ export function lacksTimeout(handler: IFunction): boolean {
   return resource !== undefined && resource.timeout === undefined
 }
 
-/** Returns the function's CloudFormation resource, or undefined if the function is imported. */
-export function functionResourceOf(handler: IFunction): CfnFunction | undefined {
-  // Unwrap the underlying function: a version or alias stores it in `lambda`, and a `SingletonFunction` in
-  // `lambdaFunction`.
-  const own: IFunction = Reflect.get(handler, 'lambda') ?? Reflect.get(handler, 'lambdaFunction') ?? handler
-  const resource = own.node.defaultChild as CfnFunction | undefined
-  return resource?.cfnResourceType === 'AWS::Lambda::Function' ? resource : undefined
-}
-
 /**
  * Returns the queue's default visibility timeout: six times the function's timeout, as AWS recommends, and at least 30
  * minutes. A running consumer sets the visibility of its messages itself, so this value applies only if the function
@@ -81,9 +73,7 @@ export function visibilityFor(handler: IFunction): Duration {
  * This check runs at synthesis, because the capacity provider can be attached after the consumer is created.
  */
 export function checkManagedInstances(scope: Construct, handler: IFunction): readonly string[] {
-  // A version or alias stores its underlying function in the `lambda` property.
-  const { lambda = handler } = handler as { readonly lambda?: IFunction }
-  const { capacityProviderConfig: config } = (lambda.node.defaultChild ?? {}) as ManagedFunction
+  const { capacityProviderConfig: config } = (functionResourceOf(handler) ?? {}) as ManagedFunction
   const instances = config?.lambdaManagedInstancesCapacityProviderConfig
   if (instances === undefined) return []
 

@@ -5,7 +5,7 @@ import type { Construct } from 'constructs'
 import { propertyOf } from '../../src/base/errors.ts'
 import { describeShortReservation } from '../../src/deployment/reservation.ts'
 import { renderResource, settingOf } from '../rendered-resource.ts'
-import { functionResourceOf } from './consumer-function.ts'
+import { functionResourceOf } from '../underlying-function.ts'
 
 const ALIAS = 'AWS::Lambda::Alias'
 

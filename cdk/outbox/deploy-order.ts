@@ -3,6 +3,7 @@ import { type IGrantable, type IRole, Role } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct, type IConstruct } from 'constructs'
 import { renderResource } from '../rendered-resource.ts'
+import { underlyingFunction } from '../underlying-function.ts'
 
 /**
  * Makes CloudFormation deploy a producer function (`writer`) after the relay and the sweeper (`senders`), which contain
@@ -12,9 +13,7 @@ import { renderResource } from '../rendered-resource.ts'
  * `senders` is called at the end of synthesis, when all references are known and dependency cycles can be detected.
  */
 export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders: () => readonly IFunction[]): void {
-  // Unwrap the underlying function: a version or alias stores it in `lambda`, and a `SingletonFunction` in
-  // `lambdaFunction`.
-  const own: unknown = Reflect.get(writer, 'lambda') ?? Reflect.get(writer, 'lambdaFunction') ?? writer
+  const own = underlyingFunction(writer)
   if (!Construct.isConstruct(own) || !Resource.isOwnedResource(own)) return
   const id = `AfterRoutes${outbox.node.addr}`
   if (own.node.tryFindChild(id) !== undefined) return
