@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { outlineOf } from '../../../src/deployment/declaration.ts'
-import { declaredContinues } from '../../../src/deployment/declared-types.ts'
+import { declareHandlers } from '../../../src/deployment/declared-types.ts'
 import { runningVersionOf } from '../../../src/handler/define/manifest.ts'
 
 const holding = on('placed', 'mail', () => {})
@@ -13,8 +13,8 @@ it.each([
   ['none does', [holding], []],
 ])("the parameter and the manifest agree on whether a name says 'continue' if %s", (_, handlers, expected) => {
   const consumer = { name: 'shop', handlers }
-  expect(declaredContinues(outlineOf(consumer))).toEqual(expected)
-  expect(declaredContinues(runningVersionOf(consumer).outline)).toEqual(expected)
+  expect(declareHandlers(outlineOf(consumer)).continues).toEqual(expected)
+  expect(declareHandlers(runningVersionOf(consumer).outline).continues).toEqual(expected)
 })
 
 it("'continue' does not change a consumer's version", () => {

@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest'
-import { declaredDecodeFirst, declaredHash } from '../../../src/deployment/declared-types.ts'
+import { declareHandlers } from '../../../src/deployment/declared-types.ts'
 
 function optionalFields(length: number) {
   const handlers = Array.from({ length }, (_, n) => ({ name: `handler-number-${n}`, types: ['order.placed'] }))
   const outline = { name: 'shop', handlers, ignore: [], decodeFirst: true as const }
-  return [declaredDecodeFirst(outline), declaredHash(outline)]
+  const { decodeFirst, takesHash } = declareHandlers(outline)
+  return [decodeFirst, takesHash]
 }
 
 it("a consumer's SSM parameter omits optional fields when it nears the size limit", () => {
