@@ -41,8 +41,8 @@ const REFERENCE_CHARACTERS = 140
 /** The estimated length of a CloudFormation pseudo parameter's value, such as the partition, Region or account id. */
 const PSEUDO_CHARACTERS = 16
 /**
- * The action that goes into a policy's margin. Policies that version 0.7 has deployed lack it.
- * Counting it would move their other statements, which can deny those actions while a deployment updates the policies.
+ * The action that goes into a policy's margin. Deployed policies were split without counting it. Counting it would move
+ * statements from one policy to another, which can deny their actions while a deployment updates the policies.
  */
 const UNCOUNTED = 'lambda:GetFunctionConcurrency'
 

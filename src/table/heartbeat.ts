@@ -52,6 +52,8 @@ export type Heartbeat = {
 const MAX_FAILING = 4
 const MAX_NAME_BYTES = 140
 
+const TEXTS = ['routes', 'package', 'failing'] as const
+
 /** A destination's name as the heartbeat stores it: on one line, and truncated if it is very long. */
 export function nameInHeartbeat(destination: string): string {
   return storableText(destination, MAX_NAME_BYTES)
@@ -77,13 +79,11 @@ export function heartbeatUpdate(tableName: string, region: string, beat: Heartbe
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
 
-  // Prefix each text with the heartbeat's timestamp: `<at> <value>`. A later sweep can update `at` without these
-  // values, for example once no destination is failing. Readers then see that the prefix differs from `at`, and ignore
-  // the stale values.
   const texts = { routes: routesHash, package: packageVersion, failing: failingText(failing) }
-  for (const [name, text] of Object.entries(omitUndefined(texts))) set[name] = { S: `${beat.at} ${text}` }
+  for (const [name, text] of Object.entries(omitUndefined(texts))) set[name] = { S: text }
+  const remove = TEXTS.filter((name) => texts[name] === undefined)
 
-  return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })
+  return asUpdate(tableName, itemKey(heartbeatKey(region)), { set, remove })
 }
 
 export function heartbeatKey(region: string): RowKey {
@@ -95,9 +95,11 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
   const at = numberOf(item?.['at'])
   if (item === undefined || at === undefined) return undefined
 
-  const ofThisRun = (name: string): string | undefined => {
-    const [, time, text] = /^(\S+) (.*)$/s.exec(textOf(item[name]) ?? '') ?? []
-    return Number(time) === at ? text : undefined
+  // Some stored heartbeats have texts of the form `<at> <value>`. Their other texts are left from an earlier sweep.
+  const prefix = TEXTS.some((name) => /^\d+ /.test(textOf(item[name]) ?? '')) ? `${at} ` : ''
+  const ofThisRun = (name: (typeof TEXTS)[number]): string | undefined => {
+    const text = textOf(item[name])
+    return text?.startsWith(prefix) ? text.slice(prefix.length) : undefined
   }
 
   return {

@@ -48,12 +48,10 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
   return {
     // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
-    result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName, logText }) => {
+    result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName }) => {
       // Print the state `handled` as `done`, because users' scripts wait for `: done` in this output.
       const printed = (result: string): string =>
-        stateName === 'handled'
-          ? `done${result.slice(stateName.length)}`
-          : result.replace(textWithoutPages, (own) => logText ?? own)
+        stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
 
       const why = failure === undefined ? '' : `: ${failure}`
       // Print the error's class on its own line if the failure message does not start with it. That happens with a

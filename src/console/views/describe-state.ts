@@ -22,8 +22,6 @@ export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
   readonly thrown?: ErrorChain
   /** Set if the process ended during this run. Only `dev` can know that. */
   readonly hasCrashed?: true
-  /** Replaces `textWithoutPages` in the log of `dev`, where users' scripts wait for these words. */
-  readonly logText?: string
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
   readonly failedBefore?: string
   /** The items and events that the handler committed. Available only under `dev`. */
@@ -84,17 +82,12 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
     case 'retrying': {
       const used =
         attempts === 0 ? 'no attempt used up' : `${pluralize(attempts, 'attempt has', 'attempts have')} failed`
-      return { ...result(`, ${used}`), ...why, logText: 'retrying, the last attempt failed' }
+      return { ...result(`, ${used}`), ...why }
     }
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.timedOut)
-        return {
-          ...result(', its run timed out', 'retrying'),
-          logText: 'retrying, the last run timed out',
-          hasCrashed: true,
-        }
+      if (ending.timedOut) return { ...result(', its run timed out', 'retrying'), hasCrashed: true }
       return { ...result(' after a minute, its process crashed', 'retrying'), hasCrashed: true }
   }
 }

@@ -51,21 +51,19 @@ export function waitUntil<Answer>(
   if (limit === NO_LIMIT) return request
 
   let cancel: () => void
-  // With `Promise.withResolvers`, `processOnce` would throw on Node.js 20.
-  const expired = new Promise<Answer>((resolve) => {
-    const expire = (): void => {
-      // A test's clock may end a sleep without moving its time.
-      if (clock.now() < limit) return
-      resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
-    }
-    const start = (): void => {
-      cancel = startTimer(clock, Math.max(0, limit + EARLY_MS - clock.now()), expire)
-    }
+  const { promise: expired, resolve } = Promise.withResolvers<Answer>()
+  const expire = (): void => {
+    // A test's clock may end a sleep without moving its time.
+    if (clock.now() < limit) return
+    resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
+  }
+  const start = (): void => {
+    cancel = startTimer(clock, Math.max(0, limit + EARLY_MS - clock.now()), expire)
+  }
 
-    // An invocation already has a timer for its deadline, so most requests need none of their own.
-    if (time.onDeadline === undefined || time.signal.aborted) start()
-    else cancel = time.onDeadline(start)
-  })
+  // An invocation already has a timer for its deadline, so most requests need none of their own.
+  if (time.onDeadline === undefined || time.signal.aborted) start()
+  else cancel = time.onDeadline(start)
 
   return Promise.race([request, expired]).finally(() => cancel())
 }

@@ -69,7 +69,7 @@ it('keeps the failure while the circuit breaker is open, and drops it after the 
   ])
 })
 
-it('ignores the failure after the sweep of an older release', async () => {
+it('ignores the failure after a sweep without one', async () => {
   const { shop, overdue } = await openFailing('KMSAccessDenied')
   shop.skip(MINUTE)
   const beat = { at: shop.clock.now(), pending: 40, oldestPendingMs: 0 }

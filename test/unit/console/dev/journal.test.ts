@@ -156,6 +156,6 @@ it('`dev` reports that an error thrown after ctx.commit is not retried', async (
   expect(warn).toHaveBeenCalledOnce()
   expect(lines).toEqual([
     'shop/commit (0 ms): done, but it threw after ctx.commit: this is not retried',
-    'shop/fail (0 ms): retrying, the last attempt failed: down',
+    'shop/fail (0 ms): retrying, 1 attempt has failed: down',
   ])
 })

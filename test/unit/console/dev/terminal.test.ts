@@ -42,14 +42,14 @@ it('`dev` does not collapse repeated empty lines, or repeated chunks of one long
   expect(lines().map(({ length }) => length)).toEqual([3_500_000, 0, 0, 0, 0, 0, 0, 3])
 })
 
-it('`dev` prints "retrying, the last run timed out" after a timeout', () => {
+it('`dev` prints "retrying, its run timed out" after a timeout', () => {
   const { terminal, lines } = open(false)
   const row = { name: 'mail/send', status: 'running', token: 't', runs: 1, attempts: 1 }
   terminal.result('id', 1, describeState(row as never, { timedOut: true } as never))
   terminal.result('id', 1, describeState({ ...row, pages: 2 } as never, { timedOut: true } as never))
   expect(lines()).toEqual([
-    'id mail/send (1 ms): retrying, the last run timed out',
-    'id mail/send (1 ms): retrying, the last run timed out, 2 pages written',
+    'id mail/send (1 ms): retrying, its run timed out',
+    'id mail/send (1 ms): retrying, its run timed out, 2 pages written',
   ])
 })
 
