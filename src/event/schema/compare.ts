@@ -4,7 +4,8 @@ import { leavesIn, type Place, pathIn, placesAt } from './places.ts'
 
 /**
  * Only the data has the `missing` properties, and only the output the `added` ones. The single values in `altered` do
- * not come back as given, and `replacements` come instead. `isReshaped` if an object or array has no counterpart.
+ * not come back as given. `replacements` has what the output has instead, and its instances. `isReshaped` if an object
+ * or array has no counterpart.
  */
 export type Comparison = Record<'missing' | 'added' | 'altered', Place[]> & {
   replacements: unknown[]
@@ -13,6 +14,7 @@ export type Comparison = Record<'missing' | 'added' | 'altered', Place[]> & {
 
 const own = (owner: object, name: string): unknown => (Object.hasOwn(owner, name) ? Object(owner)[name] : undefined)
 const lengthOf = (value: object): number | undefined => (Array.isArray(value) ? value.length : undefined)
+const isInstance = (value: object): boolean => !Array.isArray(value) && !isPlain(value) && 'constructor' in value
 
 /** Whether the output is the data again. A value may have been converted, as from text to a number or a date. */
 export function agrees(data: unknown, output: unknown): boolean {
@@ -35,6 +37,7 @@ export function compare(root: Place, output: unknown): Comparison {
     const { value, parent } = place
     if (agrees(value, result)) return
     if (isObject(value) && isObject(result) && canPair(value, result)) {
+      if (isInstance(result)) found.replacements.push(result)
       for (const member of placesAt(place)) visit(member, own(result, member.name))
       for (const member of placesAt(place, result))
         if (member.value !== undefined && !Object.hasOwn(value, member.name)) found.added.push(member)
@@ -59,21 +62,21 @@ function canPair(given: object, result: object): boolean {
 function showsAll(value: object): boolean {
   if (Array.isArray(value)) return true
   const count = Object.keys(value).length
-  const type: unknown = Object.getPrototypeOf(value)?.constructor
-  return count === Reflect.ownKeys(value).length && (isPlain(value) || !type || (count > 0 && !hasPrivateFields(type)))
+  if (count < Reflect.ownKeys(value).length) return false
+  return !isInstance(value) || (count > 0 && !hasPrivateFields(Object.getPrototypeOf(value)?.constructor))
 }
 
-/** Only the source of a class reveals a private field: `#field`, or the WeakMap that it was compiled to. */
+/** Only the source of a class reveals a private field: `this.#field`, or the WeakMap that it was compiled to. */
 function hasPrivateFields(type: unknown): boolean {
   if (typeof type !== 'function') return false
-  return /#[\w$]|(set|add)\(this,/i.test(String(type)) || hasPrivateFields(Object.getPrototypeOf(type))
+  return /\.#[\w$]|(set|add)\(this,/i.test(String(type)) || hasPrivateFields(Object.getPrototypeOf(type))
 }
 
 /** Whether a value, or one inside it, can hold something that {@link differences} does not see. */
 export function canHide(value: unknown, seen = new Set<unknown>()): boolean {
   if (!isObject(value) || types.isDate(value) || seen.has(value)) return typeof value === 'function'
   seen.add(value)
-  return !showsAll(value) || Object.values(value).some((member) => canHide(member, seen))
+  return isInstance(value) || !showsAll(value) || Object.values(value).some((member) => canHide(member, seen))
 }
 
 /** Returns the innermost paths at which two outputs differ, each with what the second one has there. */
@@ -87,10 +90,11 @@ export function differences(first: unknown, second: unknown): Map<string, unknow
       return
     }
     const [left, right, inner] = [membersOf(one), membersOf(other), [...ancestors, one]]
+    // This comes first, because `toJSON` can fill a cache among the members.
+    visit(jsonOf(one), jsonOf(other), path, inner)
     for (const name of new Set([...Object.keys(left), ...Object.keys(right)]))
       if (own(left, name) !== own(right, name))
         visit(own(left, name), own(right, name), pathIn(left, path, name), inner)
-    visit(jsonOf(one), jsonOf(other), path, inner)
   }
   visit(first, second, 'data', [])
   return found

@@ -4,7 +4,7 @@ import type { Comparison } from './compare.ts'
 import { declarationOf } from './declared-properties.ts'
 import { type Edit, edited, nonsense, put, remove, similar } from './edits.ts'
 import { leavesIn, type Place, pathsTo, placesIn } from './places.ts'
-import { isSame, isValid, passing, type Run, run, type Trial, waitForTick } from './trial.ts'
+import { isSame, isValid, passing, passingAnyValue, type Run, run, type Trial, waitForTick } from './trial.ts'
 
 /** A random default can seem to depend on another property by chance, but hardly this many times in a row. */
 const ROUNDS = 6
@@ -15,7 +15,7 @@ export async function findDefaults(trial: Trial, root: Place, { added, missing }
   // The schema checks a default.
   let places = added.flatMap(asJson)
   const undeclared = places.filter((place) => !hasDeclaredDefault(trial, place))
-  places = without(places, await passing(trial, undeclared, nonsense, isValid))
+  places = without(places, await passingAnyValue(trial, undeclared, isValid))
 
   // A constant that is declared without a default comes from a transform. A time in seconds only seems constant.
   const optional = places.filter((place) => declarationOf(trial.schema, place) === 'no-default')

@@ -5,7 +5,7 @@ import { agrees, type Comparison, canHide, compare } from './compare.ts'
 import { findDefaults, looksLikeTime, withDefaults } from './defaults.ts'
 import { edited, remove } from './edits.ts'
 import { type Place, pathsTo } from './places.ts'
-import { findIgnored, isSame, isValid, passing, run, type Trial, waitForTick } from './trial.ts'
+import { isSame, isValid, passing, passingAnyValue, run, type Trial, waitForTick } from './trial.ts'
 
 /** `keptText` is `storedText` without the defaults, which can differ in a retry. */
 export type StoredData = { readonly storedText: string; readonly keptText: string }
@@ -46,16 +46,18 @@ export async function dataToStore(
   const again = await run(stored)
   const gone = new Set(stripped.map(({ path }) => path))
   const remaining = found.altered.filter(({ path }) => gone.size === 0 || !pathsTo(path).some((one) => gone.has(one)))
-  const ignored = isSame(again) ? await findIgnored(stored, remaining) : []
+  const ignored = isSame(again) ? await passingAnyValue(stored, remaining, isSame) : []
 
   if (given.runs.left < 0) return { reason: 'too-complex', paths: [] }
-  if (!isSame(again)) return { reason: 'unstable', paths: [...again.changes.keys()] }
+  // A schema can require a property, and still ignore its value.
+  const reason = again.isValid || gone.size === 0 ? 'unstable' : 'ignored'
+  if (!isSame(again)) return { reason, paths: [...again.changes.keys()] }
   if (ignored.length > 0) return { reason: 'ignored', paths: ignored.map(({ path }) => path) }
   return { storedText: stored.dataText, keptText }
 }
 
 async function findStripped(trial: Trial, { missing, replacements }: Comparison, defaults: Place[]): Promise<Place[]> {
-  const ignored = await findIgnored(withDefaults(trial, defaults), missing)
+  const ignored = await passingAnyValue(withDefaults(trial, defaults), missing, isSame)
 
   // An equal output proves nothing if a value may be hidden in it, or may have become a default. Then the schema must not
   // even read the property.

@@ -31,9 +31,9 @@ export function waitForTick(since: number): void {
   for (let waits = 0; waits < 4 && systemClock.now() === since; waits++) Atomics.wait(cell, 0, 0, 0.25)
 }
 
-/** Returns the places whose value has no effect. Nonsense alone proves too little: it is truthy, and gets a fallback. */
-export async function findIgnored(trial: Trial, places: Place[]): Promise<Place[]> {
-  return passing(trial, await passing(trial, places, nonsense, isSame), opposite, isSame)
+/** Returns the places where any value passes `test`. Nonsense alone proves too little: it is truthy, and gets a fallback. */
+export async function passingAnyValue(trial: Trial, places: Place[], test: typeof isSame): Promise<Place[]> {
+  return passing(trial, await passing(trial, places, nonsense, test), opposite, test)
 }
 
 /** A longer column is not split into its items, so that the number of runs does not grow with the data. */

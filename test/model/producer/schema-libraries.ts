@@ -1,5 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { type Type, type } from 'arktype'
+import * as Effect from 'effect/Effect'
+import * as Schema from 'effect/Schema'
+import * as SchemaGetter from 'effect/SchemaGetter'
 import * as v from 'valibot'
 import { z } from 'zod'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
@@ -109,8 +112,34 @@ const ARKTYPE: Library<unknown> = {
   after: (inner, change) => ark(inner).pipe((value) => change(value)),
 }
 
+type Codec = Schema.Codec<unknown>
+const decoding = (from: Codec, to: Codec, change: Transform): Codec =>
+  from.pipe(Schema.decodeTo(to, { decode: SchemaGetter.transform(change), encode: SchemaGetter.passthrough() }))
+const EFFECT: Library<Codec> = {
+  leaves: {
+    text: Schema.String,
+    trimmed: Schema.Trim,
+    date: Schema.DateFromString,
+    choice: Schema.Literals(['up', 'down']),
+    optional: Schema.optionalKey(Schema.String),
+    unknown: Schema.Unknown,
+    count: Schema.Number.pipe(Schema.withDecodingDefaultKey(Effect.succeed(COUNT))),
+    id: Schema.String.pipe(Schema.withDecodingDefaultKey(Effect.sync(newId))),
+    fallback: Schema.Number.pipe(Schema.catchDecoding(() => Effect.succeedSome(FALLBACK))),
+    left: Schema.Literal('left'),
+    right: Schema.Literal('right'),
+  },
+  object: (fields) => Schema.Struct(fields),
+  list: (item) => Schema.Array(item),
+  record: (item) => Schema.Record(Schema.String, item),
+  union: (left, right) => Schema.Union([left, right]),
+  before: (inner, change) => decoding(Schema.Unknown, inner, change),
+  after: (inner, change) => decoding(inner, Schema.Unknown, change),
+}
+
 export const LIBRARIES = {
   Zod: (shape) => build(ZOD, shape),
   Valibot: (shape) => build(VALIBOT, shape),
   ArkType: (shape) => ark(build(ARKTYPE, shape)),
+  Effect: (shape) => Schema.toStandardSchemaV1(build(EFFECT, shape)),
 } satisfies Record<string, (shape: Shape) => StandardSchema>

@@ -9,13 +9,14 @@ import { COUNT, cases, type Leaf, Masked, type Mix, mapValues, type Properties, 
 const LEAVES: readonly Leaf[] = ['text', 'trimmed', 'date', 'choice', 'optional', 'unknown', 'count', 'fallback']
 const RESHAPINGS = ['lowerCase', 'rename', 'wrap', 'addToken', 'filter', 'sort'] as const
 
-const EVERYDAY: Mix = { leaves: [...LEAVES, 'id'], changes: ['instance', 'copy'], isMessy: true }
+const EVERYDAY: Mix = { leaves: [...LEAVES, 'id'], changes: ['instance'], isMessy: true }
+const COPYING: Mix = { ...EVERYDAY, changes: ['copy'] }
 const RESHAPING: Mix = {
   leaves: ['text', 'trimmed', 'date', 'choice', 'optional', 'count'],
   changes: RESHAPINGS,
   isMessy: false,
 }
-const HOSTILE: Mix = { ...EVERYDAY, changes: [...EVERYDAY.changes, ...RESHAPINGS, 'bReplacesA', 'hide'] }
+const HOSTILE: Mix = { ...EVERYDAY, changes: ['instance', 'copy', ...RESHAPINGS, 'bReplacesA', 'hide'] }
 
 /**
  * Returns what a reader without the schema must find: each declared value as it was given, and nothing else except a
@@ -86,7 +87,7 @@ async function refusedShare(build: (shape: Shape) => StandardSchema, mix: Mix, c
       return
     }
 
-    expect(stored).toEqual(expected(shape, data, stored, mix === EVERYDAY))
+    expect(stored).toEqual(expected(shape, data, stored, mix === EVERYDAY || mix === COPYING))
     expect(revealed(await validateData({ schema }, stored))).toEqual(revealed({ ok: true, value: outputs[0] }))
   })
   await fc.assert(property, options)
@@ -98,11 +99,12 @@ describe.each([
   ['Zod', 300],
   ['Valibot', 300],
   ['ArkType', 40],
+  ['Effect', 300],
 ] as const)('with %s', (library, count) => {
   const build = LIBRARIES[library]
 
   it('an everyday schema stores its defaults and no extra property, and refuses less than 1 %', async () => {
-    expect(await refusedShare(build, EVERYDAY, count)).toBeLessThan(0.01)
+    for (const mix of [EVERYDAY, COPYING]) expect(await refusedShare(build, mix, count)).toBeLessThan(0.01)
   })
 
   it('a schema that reshapes stores clean data as given, and refuses less than 1 %', async () => {

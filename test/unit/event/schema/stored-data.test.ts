@@ -1,5 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { type } from 'arktype'
+import * as Schema from 'effect/Schema'
 import * as v from 'valibot'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
@@ -156,6 +157,50 @@ describe('values that the output hides', () => {
   }
   const given = { answers: { allergy: 'nuts' } }
 
+  it("are refused in Effect's `Redacted` only if the schema does not check them", async () => {
+    const formOf = (answer: Schema.Codec<unknown>) =>
+      Schema.toStandardSchemaV1(
+        Schema.Struct({ answers: Schema.RedactedFromValue(Schema.Record(Schema.String, answer)) }),
+      )
+    expect(await storedOrRefused(formOf(Schema.Unknown), given)).toEqual(ignores('data[…].allergy'))
+    expect(await storedOrRefused(formOf(Schema.String), given)).toEqual(given)
+  })
+
+  it('are not dropped if the source of their class shows no private field', async () => {
+    const keep = (owner: object, value: unknown) => registry.set(owner, value)
+    class Form {
+      readonly id: string
+      constructor({ id, answers }: { id: string; answers?: unknown }) {
+        this.id = id
+        keep(this, answers)
+      }
+    }
+    const schema = z.object({ id: z.string(), answers: z.unknown().optional() }).transform((all) => new Form(all))
+    expect(await storedOrRefused(schema, { id: 'a', ...given })).toEqual(ignores('data[…].allergy'))
+    expect(await storedOrRefused(schema, { id: 'a', pin: 'SECRET' })).toEqual({ id: 'a' })
+  })
+
+  it('are not dropped if a private field keeps the unread input', async () => {
+    class Form {
+      readonly id: string
+      readonly #all: object
+      constructor(all: { id: string }) {
+        this.id = all.id
+        this.#all = all
+      }
+      reveal(): object {
+        return this.#all
+      }
+    }
+    const schema = z.custom<{ id: string }>().transform((all) => new Form(all))
+    expect(await storedOrRefused(schema, { id: 'a', ...given })).toEqual(ignores('data[…].allergy'))
+  })
+
+  it('are named as ignored if the schema requires them, and a transform omits them', async () => {
+    const schema = z.object({ id: z.string(), answers: z.unknown() }).transform(({ id }) => ({ id }))
+    expect(await storedOrRefused(schema, { id: 'a', ...given })).toEqual(ignores('data.answers'))
+  })
+
   describe.each<[string, (value: unknown) => unknown]>([
     ['a class that masks its JSON', (value) => new Masked(value)],
     ['a WeakMap', (value) => new Labeled(value)],
@@ -234,9 +279,21 @@ describe('an extra property and an instance in the output', () => {
       this.id = id
     }
     greet(): string {
-      return `Hello ${this.id}`
+      return `Hello, customer #1: ${this.id}`
     }
   }
+  class Link {
+    text: string | undefined
+    readonly parts: string[]
+    constructor(text: string) {
+      this.parts = text.split('/')
+    }
+    toJSON(): string {
+      this.text ??= this.parts.join('/')
+      return this.text
+    }
+  }
+  class EffectUser extends Schema.Class<EffectUser>('User')({ id: Schema.String }) {}
   const toUser = (all: { id: string }): User => new User(all)
   const user = z.object({ id: z.string() }).transform(toUser)
   const copy = (all: object): object => ({ ...all })
@@ -245,23 +302,32 @@ describe('an extra property and an instance in the output', () => {
     ['Zod', user],
     ['Valibot', v.pipe(v.object({ id: v.string() }), v.transform(toUser))],
     ['ArkType', type({ id: 'string' }).pipe(toUser)],
-    ['a `preprocess` that copies', z.preprocess(copy, user)],
+    ['Effect', Schema.toStandardSchemaV1(EffectUser)],
     ['a URL', z.object({ id: z.string().transform((text) => new URL(text)) })],
-    [
-      'an instance inside, and a `preprocess` that copies',
-      z.preprocess(copy, z.object({ id: z.string().transform((id) => new User({ id })) })),
-    ],
+    ['a `toJSON` that fills a cache', z.object({ id: z.string().transform((text) => new Link(text)) })],
   ])('is stripped, with %s', async (_, schema) => {
     const clean = { id: 'https://example.com' }
     expect(await storedOrRefused(schema, { ...clean, pin: 'SECRET' })).toEqual(clean)
     expect(await storedOrRefused(schema, clean)).toEqual(clean)
   })
 
-  it('is refused if the schema has read it, and the instance may hide it', async () => {
-    const schema = z.preprocess(copy, z.object({ tags: z.string().transform((text) => new Set([text])) }))
-    expect(await storedOrRefused(schema, { tags: 'a', pin: 'SECRET' })).toEqual(ignores('data.pin'))
-    expect(await storedOrRefused(schema, { tags: 'a' })).toEqual({ tags: 'a' })
+  it.each<[string, z.ZodType]>([
+    ['the output', user],
+    ['an instance inside', z.object({ id: z.string().transform((id) => new User({ id })) })],
+    ['a set', z.object({ id: z.string().transform((text) => new Set([text])) })],
+  ])('is refused if a `preprocess` has read it, because %s may hide it', async (_, inner) => {
+    const schema = z.preprocess(copy, inner)
+    expect(await storedOrRefused(schema, { id: 'a', pin: 'SECRET' })).toEqual(ignores('data.pin'))
+    expect(await storedOrRefused(schema, { id: 'a' })).toEqual({ id: 'a' })
   })
+})
+
+it('stores an object as a default, although Valibot accepts any array in its place', async () => {
+  const schema = v.object({
+    trace: v.optional(v.object({ id: v.optional(v.string(), () => randomUUID()) }), {}),
+    labels: v.optional(v.record(v.string(), v.unknown()), {}),
+  })
+  expect(await storedOrRefused(schema, { pin: 'SECRET' })).toEqual({ trace: { id: expect.any(String) }, labels: {} })
 })
 
 describe('a value that a transform generates', () => {
