@@ -55,8 +55,8 @@ export type Scope = {
 const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
 
 /**
- * Returns one delivery for each destination that an outbox item was sent to, or has missed through a rollback. Returns none if the item is not an event,
- * was not sent, or was erased with `forget`.
+ * Returns one delivery for each destination that an outbox item was sent to, or has missed through a rollback. Returns
+ * none if the item is not an event, was not sent, or was erased with `forget`.
  */
 export function deliveriesOf(
   image: RowImage,
@@ -79,13 +79,16 @@ export function deliveriesOf(
   const isYoung = now - sent.at < afterMs
   const reached = [...new Set(found.flat())]
   const source = rowNames(key)?.source ?? ''
-  const own = isYoung ? reached : [...reached, ...bypassedConsumers(recipients, image, { source, sent, reached })]
-  const event = own.length === 0 || (isYoung && wasLost === undefined) ? undefined : relayedEventOf(image)
+  const early = wasLost && relayedEventOf(image)
+  const wasLostBy = (recipient: Recipient): boolean => early !== undefined && wasLost?.(recipient, early) === true
+  const bypassed = isYoung ? [] : bypassedConsumers(recipients, image, { source, sent, reached, wasLostBy })
+  const own = [...reached, ...bypassed]
+  const event = early ?? (own.length === 0 || isYoung ? undefined : relayedEventOf(image))
 
   return [
     ...others.map((): Delivery => ({ status: 'unknown', why: 'other-destination' })),
     ...own.map((recipient): Delivery => {
-      if (isYoung && !(event && wasLost?.(recipient, event))) return { status: 'young', recipient }
+      if (isYoung && !wasLostBy(recipient)) return { status: 'young', recipient }
       if (event === undefined) return { status: 'unknown', why: recipient.unknown ?? 'decoded', recipient }
       const why = recipient.unknown ?? whyUnknown(event, recipient, now)
       return why === undefined ? { status: 'due', recipient, event } : { status: 'unknown', why, recipient }

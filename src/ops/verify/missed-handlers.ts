@@ -16,12 +16,13 @@ import { directRoutes } from '../wiring/unrouted.ts'
  */
 
 /** Makes an event unaccounted if such a handler has missed it. One that is still waiting may yet reach the handler. */
-export function withMissedHandlers(verdict: DeliveryVerdict, facts: DeliveryFacts): DeliveryVerdict {
+export function withMissedHandlers(verdict: DeliveryVerdict, facts: DeliveryFacts, wasLost = false): DeliveryVerdict {
   const { event, handlerRecords, consumer } = facts
   const { status, handlers, skipped = [], renamed = [] } = verdict
   if (status === 'waiting') return verdict
 
-  const rolledBack = rolledBackHandlers(consumer, event.type, Math.max(event.first, lastChange(handlerRecords)))
+  const takenAt = Math.max(event.first, lastChange(handlerRecords))
+  const rolledBack = rolledBackHandlers(consumer, event.type, takenAt, wasLost)
   const missed = ownHandlers(facts, rolledBack).filter(
     (name) => handlerRecords.length === 0 || (skipped.includes(name) && !renamed.includes(name)),
   )
@@ -29,7 +30,12 @@ export function withMissedHandlers(verdict: DeliveryVerdict, facts: DeliveryFact
   return { ...verdict, status: 'unaccounted', handlers: [...new Set([...handlers, ...missed])].sort() }
 }
 
-type Sent = { readonly source: string; readonly sent: SentRecord; readonly reached: readonly Recipient[] }
+type Sent = {
+  readonly source: string
+  readonly sent: SentRecord
+  readonly reached: readonly Recipient[]
+  readonly wasLostBy: (consumer: Recipient) => boolean
+}
 
 /**
  * Case 3: returns the consumers that a relayed row has not reached, although such a handler takes its type. A consumer
@@ -38,13 +44,13 @@ type Sent = { readonly source: string; readonly sent: SentRecord; readonly reach
 export function bypassedConsumers(
   { all, routes }: Recipients,
   image: RowImage,
-  { source, sent, reached }: Sent,
+  { source, sent, reached, wasLostBy }: Sent,
 ): readonly Recipient[] {
   const type = textOf(image['type']) ?? ''
   if (image['worker'] !== undefined) return []
 
   return all.filter((consumer) => {
-    if (rolledBackHandlers(consumer, type, sent.at).length === 0) return false
+    if (rolledBackHandlers(consumer, type, sent.at, wasLostBy(consumer)).length === 0) return false
     if ([consumer, ...(consumer.namesakes ?? [])].some((one) => reached.some(({ name }) => name === one.name)))
       return false
     // Without the routes, only a row that went to no bus or topic is sure to have missed the consumer.

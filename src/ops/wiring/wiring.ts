@@ -37,6 +37,8 @@ export type WiredConsumer = ConsumerResources & {
    * and its other settings are those of `lastRun`. Unless `hasDeclaredTypes`, it is simply `lastRun`.
    */
   readonly nextVersion: Manifest | undefined
+  /** When `lastRun` was found to be deployed, in epoch milliseconds. Undefined unless the deployment shows that. */
+  readonly deployedAt?: number | undefined
   /** True if the deployment lists each handler's types (`takes`), or names a version that has run (`takesHash`). */
   readonly hasDeclaredTypes: boolean
   /**
@@ -100,7 +102,9 @@ export async function readDeployedConsumers(
 
     const ledger = ledgerNamed(system, consumer.ledgerTable)
     const next = { nextVersion: declared ?? lastRun, hasDeclaredTypes: declared !== undefined, hasUnknownTypes }
-    return { ...consumer, ...next, ledger, manifests, lastRun, queueUrls }
+    const isDeployed = matching !== undefined && hashOfTypes(matching) === hashOfTypes(declared ?? matching)
+    const deployedAt = isDeployed ? system.clock.now() : undefined
+    return { ...consumer, ...next, deployedAt, ledger, manifests, lastRun, queueUrls }
   })
 
   const consumers = wired.map((consumer): WiredConsumer => {

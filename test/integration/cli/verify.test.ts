@@ -185,5 +185,5 @@ it('`verify` rejects invalid flags before scanning the outbox table', async () =
 
 it('the help of `verify` says that it does not check the events of workers', async () => {
   const { out } = await runCommand(['verify', '--help'])
-  expect(out.replace(/\s+/g, ' ')).toContain('does not check workers’ events')
+  expect(out.replace(/\s+/g, ' ')).toContain('For workers, it finds only long stops')
 })

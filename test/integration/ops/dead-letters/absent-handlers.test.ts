@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/consumer/index.ts'
 import { listDeadLetters, type RedriveOutcome, readStatus, redrive } from '../../../../src/ops/index.ts'
+import { WORKERS_PK } from '../../../../src/table/row.ts'
 import { MINUTE } from '../../../support/durations.ts'
 import { openGroupedShop, type Spec } from '../../../support/setups/grouped-shop.ts'
 import { ANN } from '../../../support/setups/wired-shop.ts'
@@ -183,8 +184,16 @@ describe('a worker that is rolled back after its new handler has thrown', () => 
     await other.stop()
   })
 
-  it('says that it cannot tell without the ledger', async () => {
+  it('finds the handlers in the outbox table', async () => {
     await using run = await rollBack()
+    const system = { ...run.world.system, ledgerTables: [] }
+    expect(await run.act({}, system)).toMatchObject({ done: 0, kept: 1 })
+    expect(await run.act(SET_ASIDE, system)).toMatchObject({ done: 1, kept: 0 })
+  })
+
+  it('says that it cannot tell if only the ledger lists the handlers, and is unknown', async () => {
+    await using run = await rollBack()
+    for (const { pk, sk } of run.world.rows.items()) if (pk?.S === WORKERS_PK) run.world.rows.delete(pk.S, sk?.S)
     const system = { ...run.world.system, ledgerTables: [] }
     expect(await run.act(SET_ASIDE, system)).toMatchObject({
       kept: 1,

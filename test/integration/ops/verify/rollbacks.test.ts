@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { discard, readStatus, redrive } from '../../../../src/ops/index.ts'
+import { discard, type OutboxSystem, readStatus, redrive } from '../../../../src/ops/index.ts'
+import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { openDeployments, RECEIVERS } from '../../../support/setups/deployments.ts'
 import { createRecorder, startLossySystem } from '../../../support/setups/lossy-system.ts'
@@ -58,6 +59,44 @@ describe.each(RECEIVERS)('a %s', (kind) => {
     it('is named by `status` before the verifier has run', async () => {
       const { concerns } = await (await rollBack()).status()
       expect(concerns).toMatchObject([{ kind: 'rolled-back', text: expect.stringContaining('they expire from 20') }])
+    })
+
+    it('fires the alarm if the rollback came within minutes, and no event has arrived since', async () => {
+      const app = openDeployments(kind)
+      for (const names of [['pay'], ['pay', 'stock'], ['pay']]) {
+        await app.deploy(...names)
+        await app.order('g', 10 * MINUTE)
+      }
+      await app.pass(DAY)
+      expect(await app.unverified()).toBe(1)
+      expect((await app.status()).concerns.map(({ kind }) => kind)).toContain('rolled-back')
+
+      await app.deploy('pay', 'stock')
+      await app.order('other', DAY)
+      expect(await app.unverified()).toBe(1)
+      expect(await app.verify({ ...REPAIR, force: true })).toMatchObject({ repaired: 1 })
+      await app.pass(DAY)
+      expect([app.doneBy('stock'), await app.unverified()]).toEqual([[2, 4, 3], 0])
+    })
+
+    it('does not repair an event that was discarded for the handler', async () => {
+      const app = await addStock()
+      app.retrying.add('stock 3')
+      await app.order()
+      await app.deploy('pay')
+      await app.pass(HOUR)
+      await app.order('g', DAY)
+      app.retrying.clear()
+      await app.deploy('pay', 'stock')
+      const withLedger = (system: OutboxSystem) =>
+        kind === 'worker' ? { ...system, ledgerTables: ['ledger'] } : system
+      expect(await app.act((system) => discard(withLedger(system), { ...CONFIRM, retrying: true }))).toMatchObject({
+        done: 1,
+      })
+
+      await app.verify({ ...REPAIR, force: true })
+      await app.pass(DAY)
+      expect([app.doneBy('stock'), await app.unverified()]).toEqual([[2, 4], 0])
     })
 
     it('keeps the alarm on for ten days, also for the events that have expired', async () => {
@@ -157,6 +196,14 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect(await app.unverified()).toBe(1)
     })
 
+    it('confirms nothing for a handler that is deployed', async () => {
+      const app = await rollBack()
+      await app.deploy('pay', 'stock')
+      await app.order('other', DAY)
+      expect((await app.confirm()).notes).toBeUndefined()
+      expect(await app.unverified()).toBe(2)
+    })
+
     it.each([
       ['a dry run', { dryRun: true }],
       ['ids', { select: { handler: 'shop/stock', ids: ['0f0e0d0c-0b0a-4908-8706-050403020100'] } }],
@@ -253,19 +300,39 @@ describe.each(RECEIVERS)('a %s', (kind) => {
 })
 
 describe('a rollback takes away the only handler of a type', () => {
-  async function rollBack(ignore: readonly string[] = []) {
+  /** With `isIdle`, the consumer gets no message after the rollback. */
+  async function rollBack(ignore: readonly string[] = [], isIdle = false) {
     const { handler, runs } = createRecorder()
     const older = { handlers: [handler('pay')], ignore }
     const newer = { handlers: [handler('pay'), handler('stock', 'load.weighed')], ignore: [] }
     const world = await startLossySystem({ shop: older, audit: { handlers: [on('load.weighed', 'log', () => {})] } })
-    for (const version of [older, newer, older]) {
+    for (const [step, version] of [older, newer, older].entries()) {
       world.release(version)
-      await world.deliver({})
+      if (!isIdle || step < 2) await world.deliver({})
       await world.deliver({ type: 'load.weighed', key: `${world.clock.now()}` })
       world.skip(DAY)
     }
     return { world, runs, newer }
   }
+
+  it('fires the alarm although the consumer has not run since, and repairs the event', async () => {
+    const { world, runs, newer } = await rollBack([], true)
+    const queueUrls = world.system.consumers.map(({ queueUrl }) => queueUrl)
+    const unverified = async (...handlers: readonly string[]) => {
+      const consumers = world.system.consumers.map((one) => (one.name === 'shop' ? { ...one, handlers } : one))
+      const run = { until: world.clock.now() + HOUR, queueUrls }
+      return (await runVerifier({ ...world.system, consumers }, run)).unaccounted
+    }
+    expect(await unverified('shop/pay')).toBe(1)
+
+    world.release(newer)
+    await world.deliver({})
+    expect(await unverified('shop/pay', 'shop/stock')).toBe(1)
+    expect(await world.check({ repair: ANN, force: true })).toMatchObject({ repaired: 1 })
+    await world.run()
+    expect(runs.filter((run) => run.startsWith('stock'))).toHaveLength(2)
+    expect(await unverified('shop/pay', 'shop/stock')).toBe(0)
+  })
 
   it.each([[[]], [['load.weighed']]])(
     'reports the events that no longer reach the consumer (ignore: %j)',

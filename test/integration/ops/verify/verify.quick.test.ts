@@ -300,7 +300,7 @@ describe('when an event is hard to trace, `verify`', () => {
         ok: false,
         unaccounted: 0,
         unknown: 2,
-        unchecked: ['events of shop', 'losses of earlier days'].map((what) =>
+        unchecked: ['events of shop', 'handlers of workers', 'losses of earlier days'].map((what) =>
           expect.stringMatching(`${what}: that needs dynamodb:Query`),
         ),
       },
