@@ -172,12 +172,12 @@ function runsFirst({ consumer, command, queue }: Context, later: LaterEvent, han
   const wasHandledByFormer = rows.some((row) => formers.includes(row.name) && wasHandled(row))
   if (wasHandledByFormer && !(isCovered && command.repeatsFormerNames)) return true
   if (own !== undefined && !isActive(own)) return wasHandled(own)
-  if (own !== undefined) return !isCovered || queue.mayHaveRetries || Math.max(sentAt ?? 0, own.changed) > queue.since
+  if (own !== undefined) return !isCovered || queue.mayHaveRetries || queue.mayHave(Math.max(sentAt ?? 0, own.changed))
 
   if (sentAt === undefined || wasConsumedWithout(consumer, later, handler)) return false
   const othersActive = rows.filter(isActive)
   if (othersActive.length > 0 && queue.mayHaveRetries) return true
-  return Math.max(sentAt, ...othersActive.map(({ changed }) => changed)) > queue.since
+  return queue.mayHave(Math.max(sentAt, ...othersActive.map(({ changed }) => changed)))
 }
 
 /** Whether a version that lacks the handler has finished with the event, so that Lambda has deleted its message. */

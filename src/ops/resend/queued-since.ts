@@ -1,4 +1,5 @@
 import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
+import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { readDepthWithDelayed } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
@@ -9,13 +10,14 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
  *
  *   1. The queue is empty.                                   only what is sent from now on
  *   2. The age of its oldest message is known.               what is that young, plus five minutes
- *   3. Reading that age has failed, or a handler is paused.  everything
- *   4. Otherwise, as on an emulator.                         the last five minutes, and what a handler has begun
+ *   3. Reading that age has failed.                          everything
+ *   4. Otherwise, as on an emulator.                         the last five minutes plus any pauses, and what a
+ *                                                            handler has begun
  */
 
 export type QueueContents = {
-  /** An event may be queued if it was sent or tried after this time, in epoch milliseconds. */
-  readonly since: number
+  /** Whether an event may be queued that was last sent or tried at this time, in epoch milliseconds. */
+  readonly mayHave: (time: number) => boolean
   /** True if an event that a handler has begun may be queued, however old it is. */
   readonly mayHaveRetries: boolean
 }
@@ -23,20 +25,21 @@ export type QueueContents = {
 /** CloudWatch reports the age of a queue's oldest message a few minutes late. */
 const METRIC_LAG_MS = 5 * 60_000
 
-const EVERYTHING: QueueContents = { since: Number.NEGATIVE_INFINITY, mayHaveRetries: true }
+const EVERYTHING: QueueContents = { mayHave: () => true, mayHaveRetries: true }
+
+const onlyAfter = (since: number): QueueContents => ({ mayHave: (time) => time > since, mayHaveRetries: false })
 
 /** Call it before the command sends anything to the queue. Rejects if the ledger cannot be read. */
 export async function readQueueContents(system: CheckedSystem, consumer: WiredConsumer): Promise<QueueContents> {
   const { queueUrl, ledger } = consumer
   const now = system.clock.now()
   const { visible, inFlight, delayed, unread } = await readDepthWithDelayed(system.sqs, queueUrl)
-  if (visible + inFlight + delayed === 0 && unread === undefined) return { since: now, mayHaveRetries: false }
+  if (visible + inFlight + delayed === 0 && unread === undefined) return onlyAfter(now)
 
   const ageMs = await system.readOldestMessage?.(queueUrl).catch(() => 'unread' as const)
   if (ageMs === 'unread') return EVERYTHING
-  if (ageMs !== undefined) return { since: now - ageMs - METRIC_LAG_MS, mayHaveRetries: false }
+  if (ageMs !== undefined) return onlyAfter(now - ageMs - METRIC_LAG_MS)
 
-  const since = now - METRIC_LAG_MS
-  const isPaused = (await readPauseEnds(ledger)).some(({ end }) => end > since)
-  return isPaused ? EVERYTHING : { since, mayHaveRetries: true }
+  const paused = (await readPauseEnds(ledger)).flatMap(({ spans }) => spans)
+  return { mayHave: (time) => timeOutside(paused, time, now) < METRIC_LAG_MS, mayHaveRetries: true }
 }

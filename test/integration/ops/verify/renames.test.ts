@@ -9,7 +9,7 @@ const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun:
 
 const check = (shop: WiredShop) => verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
 const note = (other: string, name: string): unknown =>
-  expect.stringMatching(`c/${other} took some events in place of c/${name}. .* do not replay or repair`)
+  expect.stringMatching(`c/${other} took some events in place of c/${name}. .* do not send those events with --force`)
 
 /** Each version, given by its handlers' names, handles one event. The event's key is the version's index. */
 async function runVersions(...versions: readonly string[]): Promise<WiredShop> {
