@@ -1,7 +1,7 @@
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { CutOff } from '../aws/client-settings.ts'
 import { repeatInBackground } from '../base/clock.ts'
-import type { ResumptionStep } from '../ops/stored-messages/resumption.ts'
+import type { ResumptionStep } from '../ops/holds/resumption.ts'
 
 /*
  * When does a command stop waiting for AWS? The request timer of `aws/time-limit.ts` asks this about each open request.

@@ -1,6 +1,6 @@
 import { commandLine } from '../ops/command-line.ts'
 import { pluralize } from '../ops/format.ts'
-import { createResumption, type Resumption } from '../ops/stored-messages/resumption.ts'
+import { createResumption, type Resumption } from '../ops/holds/resumption.ts'
 import { PARKED_REASON } from '../ops/stored-messages/stored-letters.ts'
 import { currentDeadline } from './client-settings.ts'
 import type { Io } from './io.ts'

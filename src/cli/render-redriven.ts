@@ -1,7 +1,9 @@
+import { countParked } from '../base/held-group.ts'
 import { omitUndefined } from '../base/members.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
 import { GOT_SERVER_ERROR, GOT_UNREADABLE_RESPONSE } from '../ops/dead-letters/uncertain-runs.ts'
 import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'
+import { countRepeats } from '../ops/holds/parked-counts.ts'
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
 import type { TextEntry } from './render.ts'
@@ -17,13 +19,17 @@ export function deadLetterLabel({ key, ...item }: DeadItem): string {
 
 export function describeVerdict(
   { done, planned, counts, kept, left, cleared, aborted, woken }: RedriveSummary,
+  outcomes: readonly RedriveOutcome[],
   word: string,
   leftWord: string,
   discarded = 0,
 ): Block {
+  const { stayed = [], taken = [] } = Object.groupBy(outcomes, ({ outcome }) =>
+    outcome === 'kept' ? 'stayed' : 'taken',
+  )
   const parts = [
-    `${lettersText(done + planned, counts)} ${word}`,
-    kept > 0 && `${kept} kept`,
+    `${lettersText(done + planned, counts, countParked(taken))} ${word}`,
+    kept > 0 && `${kept - countRepeats(stayed)} kept`,
     discarded > 0 && `${discarded} left under the old name`,
     left > 0 && `${left} ${leftWord}`,
     cleared !== undefined && `${pluralize(cleared, 'copy', 'copies')} of resolved ones deleted`,

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../base/errors.ts'
+import { countParked } from '../base/held-group.ts'
 import { omitUndefined } from '../base/members.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { sha256 } from '../event/event.ts'
@@ -244,6 +245,7 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry, not
       return {
         ...summary,
         ids: [...new Set(outcomes.flatMap(({ id, outcome }) => (outcome === 'kept' ? [] : id)))],
+        parked: countParked(outcomes.filter(({ outcome }) => outcome !== 'kept')),
         overtaken: outcomes.filter(({ overtaken }) => overtaken !== undefined).length,
         queuedBehind: outcomes.filter(({ queuedBehind }) => queuedBehind !== undefined).length,
       }

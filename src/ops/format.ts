@@ -1,4 +1,8 @@
+import { pluralize } from '../base/words.ts'
+
 /* Formats times, numbers and names for results and CLI output. */
+
+export { groupText, pluralize, shellQuote } from '../base/words.ts'
 
 /** Formats a duration with at most two units, for example `2 d 3 h` or `12 s`. */
 export function formatDuration(ms: number): string {
@@ -30,36 +34,10 @@ export function formatTime(ms: number): string {
     .replace('T', ' ')
 }
 
-export function pluralize(amount: number, noun: string, plural = `${noun}s`): string {
-  return `${amount.toLocaleString('en')} ${amount === 1 ? noun : plural}`
-}
-
-/**
- * Characters that are unsafe to print in a terminal: control characters such as ESC, line separators, and Unicode text
- * direction controls.
- */
-const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
-
-/** Quotes a name, so that a shell passes it on as one argument and runs nothing in it. */
-export function shellQuote(text: string): string {
-  if (/^[\w@%+:,./-]+$/.test(text)) return text
-  if (text.search(UNPRINTABLE) < 0) return `'${text.replaceAll("'", "'\\''")}'`
-  const bytes = (character: string): string => encodeURIComponent(character).replaceAll('%', '\\x')
-  return `$'${text.replace(/['\\]/g, '\\$&').replace(UNPRINTABLE, bytes)}'`
-}
-
-/**
- * Formats a group for a message, such as `group c-7 of shop`. Returns `a group` if the name is unknown, as it can be
- * for an SQS message that another program sent.
- */
-export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
-  return group === undefined ? 'a group' : `group ${shellQuote(group)} of ${shellQuote(source)}`
-}
-
 /** How many groups a warning names in the CLI's text output. */
 export const GROUPS_IN_WARNING = 20
 
-/** Sorts and joins results of {@link groupText}. It names the first `most`, and counts the others. */
+/** Sorts and joins results of `groupText`. It names the first `most`, and counts the others. */
 export function listGroups(groups: readonly string[], most = Number.POSITIVE_INFINITY): string {
   const more = groups.length > most ? ` and ${groups.length - most} more (--json lists all)` : ''
   return groups.toSorted().slice(0, most).join(', ') + more
@@ -95,20 +73,21 @@ export const NOT_IN_SOURCE =
 
 /**
  * Formats what a redrive or discard takes, for example `1 dead letter and 3 parked events`. `total` includes the
- * events in `counts` that are not dead letters.
+ * events in `counts` that are not dead letters. Both count a parked event once for each handler, and `parked` only once.
  */
 export function lettersText(
   total: number,
-  counts: Readonly<Record<string, Readonly<Record<string, number | undefined>>>> = {},
+  counts: Readonly<Record<string, Readonly<Record<string, number | undefined>>>> | undefined,
+  parked: number,
 ): string {
   const others = (['parked', 'retrying', 'waiting', 'running'] as const)
-    .map((state) => ({ state, events: Object.values(counts).reduce((sum, one) => sum + (one[state] ?? 0), 0) }))
+    .map((state) => ({ state, events: Object.values(counts ?? {}).reduce((sum, one) => sum + (one[state] ?? 0), 0) }))
     .filter(({ events }) => events > 0)
   const dead = others.reduce((rest, { events }) => rest - events, total)
 
   const parts = [
     ...(dead > 0 || others.length === 0 ? [pluralize(dead, 'dead letter')] : []),
-    ...others.map(({ state, events }) => pluralize(events, `${state} event`)),
+    ...others.map(({ state, events }) => pluralize(state === 'parked' ? parked : events, `${state} event`)),
   ]
   return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ')
 }

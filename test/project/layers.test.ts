@@ -38,7 +38,7 @@ const LAYERS = [
  * `src/ops`.
  */
 const OPS =
-  'store wiring resend stored-messages find pause show dead-letters replay forget verify status doctor map local'.split(
+  'store wiring resend stored-messages holds find pause show dead-letters replay forget verify status doctor map local'.split(
     ' ',
   )
 

@@ -1,15 +1,17 @@
 import type { Command } from 'commander'
+import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
+import { parkedCounts, totalParked } from '../../ops/holds/parked-counts.ts'
+import { needsRedrive, releaseAllCommand, releaseOf } from '../../ops/holds/release-advice.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
-import { holdText, releaseOf } from '../../ops/stored-messages/held-groups.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { handlersOf } from '../../ops/wiring/handler-names.ts'
 import { readDeployedConsumers } from '../../ops/wiring/wiring.ts'
@@ -60,7 +62,7 @@ export function deadLettersCommand(io: Io): Command {
       json: each ? found : { ...rest, total: items.length },
       text: [
         each ? describeEach(found) : describeGroups(found),
-        describeSummary(found, { each, seen, cause, deployed }),
+        describeSummary(found, { each, seen, cause, deployed, filter: filterOf(options) }),
       ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
       ok: items.length + found.hidden + unlistedLedgers(found.unchecked).length === 0,
@@ -130,6 +132,7 @@ type SummaryInput = {
   readonly seen: number
   readonly cause: string | undefined
   readonly deployed: readonly string[]
+  readonly filter: Filter
 }
 
 async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]> {
@@ -138,10 +141,9 @@ async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]
   return [...deployed.consumers, ...(await readWorkers(checked, deployed, new Set()))].flatMap(handlersOf)
 }
 
-function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: SummaryInput): Block {
+function describeSummary(found: DeadLetters, { each, seen, cause, deployed, filter }: SummaryInput): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
-  const parkedIds = items.flatMap(({ id, state }) => (state === 'parked' ? id : []))
-  const parked = new Set(parkedIds).size
+  const parked = totalParked(parkedCounts(items, holds))
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
 
@@ -151,17 +153,21 @@ function describeSummary(found: DeadLetters, { each, seen, cause, deployed }: Su
     seen > 0 && cause === undefined && `The selection has left out ${pluralize(seen, 'event')}. ${SEE_ALL}`,
   ]
   const none = hidden > 0 || unchecked || aborted ? partial : nothing
-  const letters = pluralize(items.length - parkedIds.length, 'dead letter')
+  const letters = pluralize(items.filter(({ state }) => state !== 'parked').length, 'dead letter')
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''
   const some = `${letters} with ${kinds}${andParked}.`
+  const redrivableLast = holds.toSorted((a, b) => Number(needsRedrive(a, deployed)) - Number(needsRedrive(b, deployed)))
+  const { source, group, failure } = filter
+  const releaseAll = releaseAllCommand(holds, deployed, items, { source, group, failure, cause })
 
   return [
     items.length === 0 ? none : some,
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
     redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
-    [...new Set(holds.map((hold) => `${releaseOf(hold, deployed).text}.`))],
+    [...new Set(redrivableLast.map((hold) => `${releaseOf(hold, deployed).text}.`))],
+    releaseAll && commandBlock(releaseAll),
     queueNotes(found),
     !each &&
       seen === 0 &&

@@ -2,7 +2,7 @@ import { useSignal } from '@preact/signals'
 import { useContext } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
 import { lettersText, pluralize } from '../../ops/format.ts'
-import { wasRemoved } from '../../ops/stored-messages/held-groups.ts'
+import { wasRemoved } from '../../ops/holds/release-advice.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible } from './collapsible.tsx'
@@ -98,7 +98,7 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
   const { asked, kept, outOfOrder } = plan
   const keepsOvertaken = overtaken > 0 && kept > 0 && !outOfOrder
-  const letters = lettersText(planned, counts)
+  const letters = lettersText(planned, counts, plan.parked)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
     Object.entries(byState).map(([state, events]) => `${events} ${state} in ${handler}`),
   )

@@ -1,4 +1,5 @@
 import { createContext } from 'preact'
+import { totalParked } from '../../ops/holds/parked-counts.ts'
 import { messagesIn } from '../../ops/status/status-facts.ts'
 import type { ApiResponses } from '../views/api.ts'
 
@@ -29,6 +30,7 @@ export function totalsOf({
   dead,
   consumers,
   planned = [],
+  parked,
 }: Status): Record<'retrying' | 'waiting' | 'dead' | 'parked', number> {
   const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
   const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
@@ -36,6 +38,6 @@ export function totalsOf({
     retrying: sum(handlers.map(({ retrying }) => retrying)),
     waiting: sum([...handlers.map(({ waiting }) => waiting), ...planned.map(({ count }) => count)]),
     dead: dead.count + (sum(handlers.map((handler) => handler.dead)) || copies),
-    parked: sum(handlers.map(({ parked }) => parked)),
+    parked: totalParked(parked),
   }
 }

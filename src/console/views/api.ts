@@ -4,6 +4,7 @@ import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
+import type { ParkedCounts } from '../../ops/holds/parked-counts.ts'
 import type { MapConsumer, MapHandler, SystemMap } from '../../ops/map/system-map.ts'
 import type { HandlerState, Rate } from '../../ops/planned-waits.ts'
 import type { Retry, RetryList } from '../../ops/show/list-retries.ts'
@@ -80,6 +81,8 @@ export type DevTools = {
 export type Resolved = RedriveSummary & {
   readonly ids: readonly string[]
   readonly overtaken: number
+  /** How many parked events it takes. */
+  readonly parked: number
   readonly queuedBehind: number
 }
 
@@ -242,6 +245,7 @@ export type ApiResponses = {
     readonly paused?: PausedEvents | undefined
     /** The names of all handlers that are known to exist. */
     readonly deployed?: readonly string[] | undefined
+    readonly parked?: ParkedCounts | undefined
     /** When the newest dead letter has failed. Unlike their count, it changes if a redriven one fails again. */
     readonly lastLetterAt?: number | undefined
   }

@@ -1,10 +1,12 @@
+import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../base/held-group.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { pluralize } from '../../ops/format.ts'
+import { totalParked } from '../../ops/holds/parked-counts.ts'
+import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
-import { absentHandlerOf, HOW_TO_RELEASE, holdText, isOfWorker } from '../../ops/stored-messages/held-groups.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
 import { type PausedEvents, pausedText } from './paused-text.ts'
@@ -24,7 +26,7 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
  *   - If the two parts have different errors, each stands in the line of its own error.
  */
 
-type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'deployed'> & {
+type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'deployed' | 'parked'> & {
   readonly paused?: PausedEvents | undefined
 }
 type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
@@ -90,7 +92,7 @@ function lettersEntry(handler: HandlerStatus): Entry {
 }
 
 /** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
-function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed }: Status): RankedLine {
+function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed, parked }: Status): RankedLine {
   const withLetters = entries.filter(({ part }) => part !== 'retries')
   const withRetries = entries.filter(({ part }) => part !== 'letters')
   const held = holds.filter((hold) => !isOfWorker(hold) && withLetters.some(({ name }) => name === hold.handler))
@@ -100,18 +102,27 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed }: S
   // A young failure may still resolve itself.
   const isYoung = !isDead && selfPauses.length === 0 && entries.every(({ overdue }) => overdue === 0)
 
+  const total = (state: keyof Counts): number => sum(entries.map((entry) => entry[state]))
+  const waitingFor = withLetters.map(({ name }) => name)
+  const counts = {
+    dead: total('dead'),
+    parked: totalParked(parked, waitingFor),
+    retrying: total('retrying'),
+    waiting: total('waiting'),
+  }
+
   const [first] = entries
   const who = entries.length > 2 ? pluralize(entries.length, 'handler') : entries.map(({ name }) => name).join(' and ')
   const heldGroups = held.length > 0 ? `, ${pluralize(held.length, 'held group')}` : ''
   return {
     rank: rankOfError({ isHeld: held.length > 0, isDead, isYoung }),
-    events: sum(entries.map((entry) => countRetries(entry) + countLetters(entry))),
+    events: countRetries(counts) + countLetters(counts),
     delays: entries.filter((entry) => countRetries(entry) > 0).map(({ name }) => name),
     mood: isYoung ? 'warning' : 'bad',
-    text: `${who}: ${countsText(entries)}${heldGroups}`,
+    text: `${who}: ${countsText(counts)}${heldGroups}`,
     ...(first?.failure && { failure: { text: first.failure, example: first.example } }),
     details: [
-      ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText([entry])}`) : []),
+      ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText(entry)}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
       ...holdDetails(held, deployed),
     ],
@@ -166,7 +177,7 @@ function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handle
   const retries = handlers
     .filter((handler) => countRetries(handler) > 0 && pauses.some(({ name }) => selectsHandler(name, handler.name)))
     .map(({ name, retrying, waiting, failure }) => {
-      const counts = countsText([{ retrying, waiting, dead: 0, parked: 0 }])
+      const counts = countsText({ retrying, waiting, dead: 0, parked: 0 })
       return `${name}: ${counts}${inBrackets(failure)}`
     })
 
@@ -196,9 +207,9 @@ function whoAndWhy({ operator, reason }: PauseState): string {
 }
 
 /** Such as `2 dead, 1,200 retrying`. */
-function countsText(all: readonly Counts[]): string {
+function countsText(counts: Counts): string {
   return (['dead', 'parked', 'retrying', 'waiting'] as const)
-    .map((state) => ({ state, events: sum(all.map((counts) => counts[state])) }))
+    .map((state) => ({ state, events: counts[state] }))
     .filter(({ events }) => events > 0)
     .map(({ state, events }) => `${events.toLocaleString('en')} ${state}`)
     .join(', ')

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
 import type { HistoryEntry } from '../../table/history.ts'
+import { resumeHolds, stalledHolds } from '../holds/resume-holds.ts'
 import { isSelected } from '../selection.ts'
-import { resumeHolds, stalledHolds } from '../stored-messages/holds.ts'
 import type { LetterTarget, Resolution, ResolveLetters } from '../stored-messages/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { createDiscard } from './discard-letters.ts'

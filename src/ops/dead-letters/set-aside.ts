@@ -1,9 +1,9 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { leaveHold } from '../../ledger/operations/change-ledger-entry.ts'
+import { resumeHolds, stalledHolds } from '../holds/resume-holds.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { isSelected } from '../selection.ts'
 import { setDeadRowAside } from '../store/dynamo-row-changes.ts'
-import { resumeHolds, stalledHolds } from '../stored-messages/holds.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type ActionRun, CHANGED, CONCURRENCY, LEFT, type LetterResult, PLANNED } from './letter-run.ts'
 

@@ -1,11 +1,10 @@
+import { holdText, summarizeHold } from '../../base/held-group.ts'
 import { isDone } from '../../ledger/format/state.ts'
-import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { openEntries } from '../store/open-lists.ts'
-import { holdText, releaseOf } from '../stored-messages/held-groups.ts'
-import { type DeadLetter, heldGroups, storedLetter } from '../stored-messages/stored-letters.ts'
-import { readWorkerHolds } from '../stored-messages/worker-holds.ts'
-import { type CheckedSystem, consumerPart } from '../system.ts'
+import { listHoldsAround } from '../holds/list-holds.ts'
+import { releaseOf } from '../holds/release-advice.ts'
+import { readWorkerHolds } from '../holds/worker-holds.ts'
+import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
 import type { Recipients } from '../wiring/recipients.ts'
@@ -23,25 +22,16 @@ export async function readHoldNotes(
   const held = ledgerEntries.filter(({ row }) => row?.hold !== undefined && !isDone(row))
   const oneForEachHold = new Map(held.map((entry) => [`${entry.ledger.tableName} ${entry.row?.hold}`, entry]))
 
-  const members = await Promise.all(Array.from(oneForEachHold.values(), (one) => readMembers(system, one, unchecked)))
+  const listed = await Promise.all(
+    Array.from(oneForEachHold.values(), async (one) =>
+      (await listHoldsAround(system, one, unchecked)).filter(({ id }) => id === one.row?.hold),
+    ),
+  )
   const first = own?.summary.state === 'worker' ? await findFirstInLine(system, own.summary) : own?.summary
   const ofWorkers = await readWorkerHolds(system, first === undefined ? [] : [first])
-  const holds = [...members.flatMap(heldGroups), ...ofWorkers]
+  const holds = [...listed.flat().map(summarizeHold), ...ofWorkers]
 
   const workers = ofWorkers.length === 0 ? [] : await readWorkers(system, recipients, unchecked)
   const deployed = [...recipients.all, ...workers].flatMap(handlersOf)
   return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseOf(hold, deployed).text}.` }))
-}
-
-async function readMembers(
-  system: CheckedSystem,
-  { ledger, name, row, event }: LedgerEntry,
-  unchecked: SkippedChecks,
-): Promise<readonly DeadLetter[]> {
-  // Another producer's message may have only a `MessageGroupId`.
-  const group = event?.group === undefined ? undefined : { source: event.source, group: event.group }
-  const members: DeadLetter[] = []
-  for await (const entry of openEntries(ledger, { list: 'dead', handler: consumerPart(name), group }, unchecked))
-    if (entry.row?.hold === row?.hold) members.push(storedLetter(system, { ...entry, ledger }))
-  return members
 }

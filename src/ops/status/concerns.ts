@@ -1,9 +1,11 @@
 import { errorName } from '../../base/errors.ts'
+import { type HeldGroup, holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { isFifo } from '../../base/queue-urls.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
+import { needsRedrive, releaseAllCommand, releaseOf } from '../holds/release-advice.ts'
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
@@ -15,7 +17,7 @@ import {
   queueName,
   readQueueTimes,
 } from '../store/sqs-queues.ts'
-import { type HeldGroup, holdText, releaseOf } from '../stored-messages/held-groups.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
@@ -93,7 +95,8 @@ const NEAR_DEADLINE_MS = 7 * 86_400_000
 /**
  * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
  * `leftover` is the number of DLQ messages whose dead letters are already resolved. `unrouted` contains one example
- * pending event for each source and type that matches no route. `deployed` has the handlers that are known to exist.
+ * pending event for each source and type that matches no route. `deployed` has the handlers that are known to exist,
+ * and `items` the ledgers' dead letters and parked events.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -102,6 +105,7 @@ export function judgeStatus(
   leftover = 0,
   unrouted: readonly RowSummary[] = [],
   deployed: readonly string[] = [],
+  items: readonly DeadItem[] = [],
 ): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
@@ -112,7 +116,7 @@ export function judgeStatus(
     concerns: [
       ...aboutOutbox(facts, system, unrouted),
       ...aboutHandlers(facts, leftover),
-      ...aboutHolds(facts, deployed),
+      ...aboutHolds(facts, deployed, items),
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
       ...inFlightConcerns(facts),
@@ -267,17 +271,25 @@ function* aboutHandlers(
     }
 }
 
-function* aboutHolds({ holds }: StatusFacts, deployed: readonly string[]): Generator<InternalConcern> {
+function* aboutHolds(
+  { holds }: StatusFacts,
+  deployed: readonly string[],
+  items: readonly DeadItem[],
+): Generator<InternalConcern> {
+  const releaseAll = releaseAllCommand(holds, deployed, items)
   const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: releaseOf(hold, deployed) }))
   for (const [n, { hold, release }] of named.entries()) {
     const comesNext = release.text === named[n + 1]?.release.text
     const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`
-    yield { kind: 'held', text, since: hold.since, command: release.command, ...causeOf([hold]) }
+    const command = (needsRedrive(hold, deployed) && releaseAll) || release.command
+    yield { kind: 'held', text, since: hold.since, command, ...causeOf([hold]) }
   }
 
   const more = holds.slice(NAMED_HOLDS)
-  if (more.length > 0)
-    yield { kind: 'held', text: pluralize(more.length, 'more held group'), command: 'dead-letters', ...causeOf(more) }
+  if (more.length === 0) return
+  // The listing has the advice for those that a redrive does not release.
+  const command = (more.every((hold) => needsRedrive(hold, deployed)) && releaseAll) || 'dead-letters'
+  yield { kind: 'held', text: pluralize(more.length, 'more held group'), command, ...causeOf(more) }
 }
 
 function causeOf(holds: readonly HeldGroup[]): Pick<InternalConcern, 'about'> {

@@ -1,9 +1,10 @@
+import type { HeldGroup } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
+import { heldGroups } from '../holds/list-holds.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
-import type { HeldGroup } from '../stored-messages/held-groups.ts'
-import { heldGroups, readStoredLetters } from '../stored-messages/stored-letters.ts'
+import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
@@ -71,6 +72,7 @@ export async function readFailures(
     readonly isDelayExpected: IsDelayExpected
     readonly waitingOf: GetWaitingEvents
     readonly lastLetterAt: number
+    readonly items: readonly DeadItem[]
   }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
@@ -100,6 +102,7 @@ export async function readFailures(
   return {
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
+    items: letters.map(({ item }) => item),
     holds: heldGroups(letters),
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),

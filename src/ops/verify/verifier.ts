@@ -1,7 +1,7 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
+import { countHolds, type HoldCount } from '../holds/count-holds.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { createVerifyContext, type VerifyContext } from './context.ts'
-import { countHolds, type HoldCount } from './count-holds.ts'
 import {
   readVerifierState,
   readWholeState,

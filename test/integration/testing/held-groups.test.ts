@@ -24,7 +24,7 @@ it('`idle` names a held group with parked events, once for each change', async (
   expect(await printed()).toEqual([])
 
   await place()
-  const held = `shop/mail holds group "ann" of shop: 1 parked event behind ${events[0]?.id}, for shop/mail and shop/ship.`
+  const held = `shop/mail holds group ann of shop: 1 parked event behind ${events[0]?.id}, for shop/mail and shop/ship.`
   expect(await printed()).toEqual([expect.stringContaining(`${held}\nTo release a held group, redrive or discard`)])
   expect(await printed()).toEqual([])
 
@@ -51,7 +51,7 @@ it("`idle` names a group that a worker's dead letter holds", async () => {
   await aws.idle()
   expect(warn.mock.calls.map(String)).toContainEqual(
     expect.stringContaining(
-      `shop/mail holds group "ann" of shop: 1 parked event behind ${events[0]?.id}, for all handlers`,
+      `shop/mail holds group ann of shop: 1 parked event behind ${events[0]?.id}, for all handlers`,
     ),
   )
 })

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
+import { HOW_TO_RELEASE } from '../../../src/base/held-group.ts'
 import { findRootCauses } from '../../../src/console/views/root-causes.ts'
 import { forget, listDeadLetters, readStatus, showEvent, verify } from '../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../src/ops/status/status.ts'
-import { HOW_TO_RELEASE } from '../../../src/ops/stored-messages/held-groups.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { openHeldPrices } from '../../support/setups/held-prices.ts'
 

@@ -2,8 +2,8 @@ import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/hashed-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
+import { createResumption } from '../../../../src/ops/holds/resumption.ts'
 import { type DiscardRelatedOptions, discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
-import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import {
   asks,

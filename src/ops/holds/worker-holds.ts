@@ -1,15 +1,12 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { chunksOf } from '../../base/chunks.ts'
-import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
-import { omitUndefined } from '../../base/members.ts'
+import { type HeldGroup, summarizeWorkerHold } from '../../base/held-group.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { countHeldRows } from '../store/dynamo-held-rows.ts'
 import { readSummaries } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
-import { type HeldGroup, WHOLE_WORKER } from './held-groups.ts'
 
 const CONCURRENT_GROUPS = 16
 
@@ -37,11 +34,4 @@ export async function readHoldsOfSources(
   const rows: RowSummary[] = []
   for (const page of chunksOf(keys, KEYS_PER_READ)) rows.push(...(await readSummaries(system, page)))
   return readWorkerHolds(system, rows)
-}
-
-function summarizeWorkerHold({ id, source, group, failure = '', created = 0 }: RowSummary, parked: number): HeldGroup {
-  const [stated = ''] = failure.split(HANDLER_SEPARATOR, 1)
-  const handler = HANDLER_NAME_PATTERN.test(stated) ? stated : WHOLE_WORKER
-  const names = omitUndefined({ source, group })
-  return { id, handler, state: 'dead', since: created, parked, handlers: [WHOLE_WORKER], ...names }
 }

@@ -1,4 +1,5 @@
 import { errorName, OutboxError } from '../../base/errors.ts'
+import { holdsAmong } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { isClosed, isGivenUp } from '../../ledger/format/state.ts'
@@ -6,13 +7,13 @@ import { trimHold } from '../../ledger/operations/change-ledger-entry.ts'
 import { type HeldEvent, unfinishedInHold } from '../../ledger/store/hold-pages.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { isSelected, type Selection } from '../selection.ts'
-import { openEntries } from '../store/open-lists.ts'
 import { queueName, sendToQueue } from '../store/sqs-queues.ts'
+import { attributeWarnings, messageFromLetter } from '../stored-messages/send-again.ts'
+import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, type ConsumerResources, consumerPart } from '../system.ts'
 import { namesakesOf, receiverOf } from '../wiring/namesakes.ts'
+import { listHoldsAround } from './list-holds.ts'
 import { holdKey, type Resumption } from './resumption.ts'
-import { attributeWarnings, messageFromLetter } from './send-again.ts'
-import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
 /*
  * Resumes groups that were blocked by a dead letter. The events waiting behind it (parked events) are stored in the
@@ -29,18 +30,10 @@ export function stalledHolds(
   letters: readonly DeadLetter[],
   { handler, source, group }: Selection,
 ): readonly DeadLetter[] {
-  const heads = [...byHold(letters).values()].map(headOf)
+  const heads = holdsAmong(letters).map(({ head }) => head)
   // The removed dead letter may have belonged to another handler than the event that is first now.
   const scope = omitUndefined({ handler: handler && [handler].flat().map(consumerPart), source, group })
   return heads.filter(({ item }) => item.state !== 'dead' && isSelected(scope, item))
-}
-
-/**
- * Returns the event's source and group. An event written by another program may have only an SQS `MessageGroupId`. This
- * then returns undefined, and the caller searches all of the handler's groups.
- */
-function groupOf({ event }: LedgerEntry): { readonly source: string; readonly group: string } | undefined {
-  return event?.group === undefined ? undefined : { source: event.source, group: event.group }
 }
 
 /**
@@ -170,18 +163,13 @@ async function wakeHold(
  */
 async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[]): Promise<readonly DeadLetter[]> {
   const closed = named.filter(({ row }) => isClosed(row))
-  const places = new Map(closed.map((one) => [JSON.stringify([one.ledger.tableName, one.name, groupOf(one)]), one]))
+  const placeOf = ({ ledger, name, event }: LedgerEntry): string =>
+    JSON.stringify([ledger.tableName, name, event?.group && [event.source, event.group]])
+  const places = new Map(closed.map((one) => [placeOf(one), one]))
 
   const found: DeadLetter[] = []
   await forEachConcurrently(places.values(), CONCURRENCY, async (one) => {
-    const { ledger, name: handler } = one
-    const letters: DeadLetter[] = []
-    for await (const entry of openEntries(
-      ledger,
-      { list: 'dead', handler: consumerPart(handler), group: groupOf(one) },
-      new Set(),
-    ))
-      letters.push(storedLetter(system, { ...entry, ledger }))
+    const letters = (await listHoldsAround(system, one)).flatMap(({ members }) => members)
     // Exclude the resolved rows themselves, which the eventually consistent GSI may still return.
     const open = letters.filter(({ id, name }) => !closed.some((row) => row.id === id && row.name === name))
     found.push(...holdsBehind(stalledHolds(open, {}), [one]))

@@ -1,5 +1,5 @@
 import { errorName } from '../../base/errors.ts'
-import type { DeadLetter } from './stored-letters.ts'
+import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 
 /**
  * - `held`: the command is about to remove a dead letter that holds its group.

@@ -1,6 +1,7 @@
+import { holdsAmong } from '../../base/held-group.ts'
 import { listGroups, pluralize, shellQuote } from '../format.ts'
 import { stateNameInListing } from '../state-names.ts'
-import { byHold, type DeadLetter } from '../stored-messages/stored-letters.ts'
+import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 
 /*
  * What happens to the holds that a redrive touches? Their parked events run in order, whether or not the operator has
@@ -27,9 +28,8 @@ export function findFollowers(letters: readonly DeadLetter[], { isSent, isPassed
   const isParked = ({ item }: DeadLetter): boolean => item.state === 'parked'
   const blocks = (one: DeadLetter): boolean => stateNameInListing(one.item) === 'dead' && !isSent(one) && !isPassed(one)
 
-  for (const hold of byHold(letters).values()) {
-    if (!hold.some(isSent)) continue
-    const members = hold.toSorted((a, b) => (a.position ?? 0) - (b.position ?? 0))
+  for (const { members } of holdsAmong(letters)) {
+    if (!members.some(isSent)) continue
     const blocker = members.find(blocks)
     const end = blocker === undefined ? members.length : members.indexOf(blocker)
 

@@ -1,8 +1,10 @@
+import { holdsAmong } from '../../base/held-group.ts'
 import { listOpenInGroup } from '../../ledger/operations/list-open.ts'
 import { ifIndexReadable } from '../store/open-lists.ts'
+import type { DeadLetter, StoredLetters } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import { covers } from '../wiring/holding.ts'
-import { byHold, type DeadLetter, headOf, type StoredLetters, storedLetter } from './stored-letters.ts'
+import { holdsIn } from './list-holds.ts'
 
 /** How many of a group's first stored events are searched for the head, in each handler. */
 const MAX_EVENTS = 200
@@ -16,16 +18,18 @@ export function createHeadLookup(
   stored: StoredLetters,
 ): (letter: DeadLetter) => Promise<DeadLetter | undefined> {
   const keyOf = ({ ledger, groupHash }: DeadLetter): string => `${ledger.tableName} ${groupHash}`
-  const headsOf = (letters: readonly DeadLetter[]): DeadLetter[] => Array.from(byHold(letters).values(), headOf)
   const heads = new Map<string, readonly DeadLetter[] | Promise<readonly DeadLetter[]>>(
-    Map.groupBy(headsOf(stored.letters), keyOf),
+    Map.groupBy(
+      holdsAmong(stored.letters).map(({ head }) => head),
+      keyOf,
+    ),
   )
 
   const readHeads = async ({ ledger, item: { source, group } }: DeadLetter): Promise<readonly DeadLetter[]> => {
     if (source === undefined || group === undefined) return []
     const listing = listOpenInGroup(ledger, { list: 'dead', group: { source, group }, from: 0, limit: MAX_EVENTS })
     const entries = (await ifIndexReadable(listing, ledger, new Set())) ?? []
-    return headsOf(entries.map((entry) => storedLetter(system, { ...entry, ledger })))
+    return (await holdsIn(system, ledger, entries)).map(({ head }) => head)
   }
 
   return async (letter) => {
