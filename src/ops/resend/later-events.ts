@@ -12,7 +12,7 @@ import { continues } from '../wiring/holding.ts'
 import { formerNames } from '../wiring/renames.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type QueueContents, readQueueContents } from './queued-since.ts'
+import type { QueueContents } from './queued-since.ts'
 
 /*
  * A resent event joins the end of its queue. Has a later event of its group run by then? The later events are read from
@@ -74,24 +74,18 @@ const FRESH_MS = 1000
 
 /**
  * Returns a function that tells whether a later event runs first in one of the handlers. Call it for a group's events
- * in order, and before the first event is sent. It reads each later event once for each handler.
+ * in order. It reads each later event once for each handler.
  */
 export function createOvertakingCheck(
-  system: CheckedSystem,
-  consumer: WiredConsumer,
-  command: Command,
+  context: Context,
 ): (event: OlderEvent, handlers: readonly string[]) => Promise<boolean> {
   const searches = new Map<string, Search>()
-  let contents: Promise<QueueContents> | undefined
 
   return async (event, handlers) => {
-    contents ??= readQueueContents(system, consumer)
-    const context: Context = { system, consumer, command, queue: await contents }
-
     for (const handler of handlers) {
       const name = `${handler} ${groupKey(event)}`
       const known = searches.get(name)
-      const isFresh = known !== undefined && system.clock.now() - known.readAt < FRESH_MS
+      const isFresh = known !== undefined && context.system.clock.now() - known.readAt < FRESH_MS
       const search = isFresh ? known : await searchGroup(context, event, handler, known)
 
       if (searches.size >= CACHED_SEARCHES) searches.clear()

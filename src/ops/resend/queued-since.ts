@@ -29,7 +29,7 @@ const EVERYTHING: QueueContents = { mayHave: () => true, mayHaveRetries: true }
 
 const onlyAfter = (since: number): QueueContents => ({ mayHave: (time) => time > since, mayHaveRetries: false })
 
-/** Call it before the command sends anything to the queue. Rejects if the ledger cannot be read. */
+/** Rejects if the ledger cannot be read. */
 export async function readQueueContents(system: CheckedSystem, consumer: WiredConsumer): Promise<QueueContents> {
   const { queueUrl, ledger } = consumer
   const now = system.clock.now()

@@ -6,6 +6,7 @@ import type { CheckedSystem } from '../system.ts'
 import { isReplayable } from '../wiring/replayable.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { createOvertakingCheck } from './later-events.ts'
+import { readQueueContents } from './queued-since.ts'
 import { createRepeatCheck, type UnfinishedEvent } from './repeats.ts'
 
 /*
@@ -43,17 +44,22 @@ export type ResendRule = {
   readonly warnings: (maxGroups?: number) => readonly string[]
 }
 
-/** Creates the rule for one pass of a command over one consumer. `check` rejects with the errors of the AWS SDK. */
-export function createResendRule(system: CheckedSystem, consumer: WiredConsumer, command: Command): ResendRule {
+/**
+ * Creates the rule for one pass of a command over one consumer. Call it before the command sends anything, because its
+ * own messages would make an empty queue look busy. It and `check` reject with the errors of the AWS SDK.
+ */
+export async function createResendRule(
+  system: CheckedSystem,
+  consumer: WiredConsumer,
+  command: Command,
+): Promise<ResendRule> {
   const { force = false, outOfOrder = false, kind, covers } = command
   const isOrdered = !outOfOrder && isFifo(consumer.queueUrl)
   const keepsOrder = (handler: string): boolean => isOrdered && !isReplayable(consumer, handler)
   const repeats = createRepeatCheck(consumer)
-  const runsLate = createOvertakingCheck(system, consumer, {
-    covers,
-    countsOtherHandlers: kind === 'repair',
-    repeatsFormerNames: kind === 'missing' && force,
-  })
+  const scope = { covers, countsOtherHandlers: kind === 'repair', repeatsFormerNames: kind === 'missing' && force }
+  const queue = isOrdered ? await readQueueContents(system, consumer) : undefined
+  const runsLate = queue && createOvertakingCheck({ system, consumer, command: scope, queue })
   const keptGroups = new Map<string, Hazard>()
   const overtakenGroups: string[] = []
 
@@ -64,7 +70,7 @@ export function createResendRule(system: CheckedSystem, consumer: WiredConsumer,
 
   const isOvertaken: ResendRule['isOvertaken'] = async ({ key, type, handlers }) => {
     const place = placeOf(key)
-    return place !== undefined && runsLate({ ...place, type }, handlers.filter(keepsOrder))
+    return place !== undefined && runsLate !== undefined && runsLate({ ...place, type }, handlers.filter(keepsOrder))
   }
 
   const check: ResendRule['check'] = async (event) => {

@@ -30,14 +30,14 @@ export type RepairFlags = {
 export type RepairCheck = {
   /** Returns why a loss must be kept, if it must. Call it for a group's losses in order, before each is sent. */
   readonly hazardOf: (loss: Loss) => Promise<Hazard | undefined>
-  readonly warnings: () => readonly string[]
+  readonly warnings: () => Promise<readonly string[]>
 }
 
 /** `order` is told about each event that is sent although its order is not checked. */
 export function createRepairCheck(check: VerifyContext, flags: RepairFlags, order: OrderWatch): RepairCheck {
-  const rules = new Map<Recipient, ResendRule>()
+  const rules = new Map<Recipient, Promise<ResendRule>>()
 
-  const ruleOf = (recipient: Recipient): ResendRule => {
+  const ruleOf = (recipient: Recipient): Promise<ResendRule> => {
     const covers = (image: RowImage): boolean =>
       deliveriesOf(image, check, check.times()).some((one) => one.status === 'due' && one.recipient === recipient)
     const { force, outOfOrder } = flags
@@ -52,7 +52,7 @@ export function createRepairCheck(check: VerifyContext, flags: RepairFlags, orde
     const { handlers, isSent } = repairTargetsOf(check, loss)
     if (!isSent) return undefined
 
-    const rule = ruleOf(recipient)
+    const rule = await ruleOf(recipient)
     const fromOutbox = handlers.filter((name) => !handlerRecordsOf([name], handlerRecords)[0]?.hasLetter)
     if (event !== undefined) {
       // Such a message names no handlers, so the consumer runs all that it has.
@@ -72,7 +72,7 @@ export function createRepairCheck(check: VerifyContext, flags: RepairFlags, orde
     return undefined
   }
 
-  return { hazardOf, warnings: () => [...rules.values()].flatMap((rule) => rule.warnings()) }
+  return { hazardOf, warnings: async () => (await Promise.all(rules.values())).flatMap((rule) => rule.warnings()) }
 }
 
 /** A consumer that has never run may have handlers that nothing lists. `<consumer>/-` stands for them. */

@@ -36,7 +36,7 @@ it('a lost event is found and repaired before its handler moves', async () => {
   const { shop, move } = await loseAndBeginMove()
   move.page.says('Then run `verify --after-seconds 60`')
   expect((await move.page.type('verify --after-seconds 60', 1)).words).toContain('1 unaccounted')
-  await move.page.type('verify --after-seconds 60 --repair --yes', 1)
+  await move.page.type('verify --after-seconds 60 --repair --yes')
   await shop.pass(4 * MINUTE)
   await move.page.type('verify --after-seconds 60')
   await move.switchOver()

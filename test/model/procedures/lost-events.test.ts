@@ -20,13 +20,22 @@ async function purge(shop: Shop, consumer: string): Promise<readonly string[]> {
   return never
 }
 
+const OUT_OF_ORDER = 'verify --after-seconds 0 --repair --out-of-order'
+
+async function repairOutOfOrder(shop: Shop) {
+  return (await shop.read(`${PAGE}#repair-events-out-of-order`)).confirm(OUT_OF_ORDER)
+}
+
 describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
-  it('a repair after a purge runs each lost event once, after later ones of its group', async () => {
+  it('a repair after a purge keeps an overtaken event, and with --out-of-order runs each lost event once', async () => {
     const shop = openShop(seed)
     const lost = await purge(shop, 'shop')
     const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
     expect((await page.next('verify', 1)).words).toContain(idOf(shop, 'lost'))
-    expect((await page.next('verify', 1)).words).toContain('--group own')
+    expect((await page.next('verify', 1)).words).toMatch(/add --out-of-order.*group own of shop/)
+    await shop.pass(MINUTE)
+    expect(shop.record.compare()).toMatchObject({ late: [], never: expect.arrayContaining(['charge lost']) })
+    expect((await repairOutOfOrder(shop)).words).toContain('--group own')
     await expectOnlyLate(shop, lost, 'charge lost')
     await page.next('verify')
   })
@@ -35,9 +44,9 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const shop = openShop(seed)
     await purge(shop, 'shipping')
     const page = await shop.read(PAGE)
-    const { out } = await page.next('verify --after-seconds 0 --repair --yes', 1)
+    const { out } = await repairOutOfOrder(shop)
     await shop.pass(MINUTE)
-    page.says('The `replay` command that the repair prints')
+    page.says('The `replay` command that it prints')
     await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --force --yes`)
     expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),
@@ -53,7 +62,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     shop.traffic.isOn = false
     await purge(shop, 'shop')
     const page = await shop.read(PAGE)
-    const { out } = await page.next('verify --after-seconds 0 --repair --yes', 1)
+    const { out } = await repairOutOfOrder(shop)
     await shop.pass(MINUTE)
     page.says('name exactly the handlers that write the item')
     const [printed = ''] = /replay .*--group own.*/.exec(out.replaceAll('\\\n', '')) ?? []
@@ -65,21 +74,23 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     expect(twice.toSorted()).toEqual([...charges, 'confirm lost', 'confirm next'])
   })
 
-  it.each([
-    ['verify --after-seconds 0 --repair --yes', 1],
-    ['replay --missing', 0],
-  ])('a lost event that is discarded for one handler runs only in the other after %s', async (command, code) => {
-    const shop = openShop(seed)
-    shop.traffic.isOn = false
-    await purge(shop, 'shop')
-    const order = await shop.read(`${PAGE}#repaired-events-arrive-out-of-order`)
-    await order.type(`discard ${idOf(shop, 'lost')} --handler shop/charge --unfinished --reason canceled --scan --yes`)
-    await (await shop.read(PAGE, NAMES)).next(command, code)
-    expect(await shop.redriveAndFinish()).toEqual({
-      late: ['confirm lost'],
-      never: ['charge lost', 'prepare-parcel lost'],
-    })
-  })
+  it.each([OUT_OF_ORDER, 'replay --missing'])(
+    'a lost event that is discarded for one handler runs only in the other after %s',
+    async (command) => {
+      const shop = openShop(seed)
+      shop.traffic.isOn = false
+      await purge(shop, 'shop')
+      const order = await shop.read(`${PAGE}#repair-events-out-of-order`)
+      await order.type(
+        `discard ${idOf(shop, 'lost')} --handler shop/charge --unfinished --reason canceled --scan --yes`,
+      )
+      await (await shop.read(PAGE, { ...NAMES, '2h': '2h --out-of-order' })).confirm(command)
+      expect(await shop.redriveAndFinish()).toEqual({
+        late: ['confirm lost'],
+        never: ['charge lost', 'prepare-parcel lost'],
+      })
+    },
+  )
 
   it.each(['--repair --yes', '--accept'])('the alarm Unverified is resolved with %s', async (flags) => {
     const shop = openShop(seed)
@@ -90,7 +101,11 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const { never: outstanding } = shop.record.compare()
     const { unaccounted } = await shop.json('verify')
     await page.next(`verify ${flags}`, flags === '--accept' ? 0 : 1)
-    if (flags !== '--accept') return expectOnlyLate(shop, outstanding, 'prepare-parcel lost')
+    if (flags !== '--accept') {
+      await repairOutOfOrder(shop)
+      return expectOnlyLate(shop, outstanding, 'prepare-parcel lost')
+    }
+
     const audit = await shop.redriveAndFinish()
     expect(audit).toEqual({ never: expect.arrayContaining(['prepare-parcel lost']) })
     expect(audit.never).toHaveLength(unaccounted)
@@ -109,7 +124,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await placeInGroup(shop, 'next')
     const missed = shop.record.compare().never.filter((text) => text.startsWith('confirm'))
 
-    const page = await shop.read(PAGE, NAMES)
+    const page = await shop.read(PAGE, { ...NAMES, '2h': '2h --out-of-order' })
     const { words } = await page.next('verify --after-seconds 0 --repair --yes', 1)
     expect(words).toContain(idOf(shop, 'retrying'))
     expect(words).toContain('shop/confirm did not get')
@@ -204,7 +219,7 @@ describe('two days after a purge, an event whose handler had paid and then throw
 
   it('control: is paid again by the repair alone', async () => {
     const { shop, page } = await openPaidAndPurged()
-    await page.next('verify', 1)
+    await page.next('verify')
     expect(await shop.finish()).toEqual({ twice: ['charge paid'] })
   })
 })

@@ -78,7 +78,9 @@ async function startRenamed(seed: number): Promise<{ readonly shop: Shop; readon
 
 /** Step 4, after the planted dead letters are redriven. The replayed events may be late, but only for this handler. */
 async function replayMissed(shop: Shop, from = '2h'): Promise<void> {
-  const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer', { '2h': from })
+  const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer', {
+    '2h': `${from} --out-of-order`,
+  })
   await shop.pass(3 * MINUTE)
   await page.next('replay', 'any')
   const { late, ...rest } = await shop.redriveAndFinish()
@@ -180,7 +182,7 @@ describe.each(SEEDS)('seed %i: a handler moves', (seed) => {
     shop.app.failing.clear()
     await shop.pass(10 * MINUTE)
     expect((await verify(shop)).skipped).toHaveProperty([MOVED])
-    expect((await page.peek('replay', 'any')).words).toContain(`${MOVED} may be the new name of shop/old`)
+    expect((await page.peek('replay', 1)).words).toMatch(/may repeat.*shop\/old has already handled/)
     await replayMissed(shop, from)
   })
 })

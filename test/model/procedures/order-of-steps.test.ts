@@ -94,8 +94,8 @@ describe('events that no route has sent to a consumer are replayed while another
     expect(await sendMissed(true)).toEqual(['opened', 'first', 'second'])
   })
 
-  it('control: otherwise the accepted event overtakes the earlier one', async () => {
-    expect(await sendMissed(false)).toEqual(['opened', 'second', 'first'])
+  it('control: otherwise the accepted event runs first, and the second replay keeps the earlier one', async () => {
+    expect(await sendMissed(false)).toEqual(['opened', 'second'])
   })
 })
 

@@ -135,11 +135,14 @@ it('after more than a day, an overwritten event is lost, and nothing reports it'
   expect(await failOverAndBack(1, 25)).toEqual({ never, replacedRows: 0 })
 })
 
-it('a replay of all groups warns, and repeats what the other Region has handled', async () => {
+it.each([
+  ['keeps what the other Region has handled', '', 1, {}],
+  ['repeats that with --force', '--force', 0, { twice: ['prepare-parcel foreign'] }],
+])('a replay of all groups %s', async (_, flag, code, audit) => {
   const shop = await loseInFirstRegion(1)
-  expect((await shop.type(`${REPLAY} --scan`)).words).toMatch(/other Region/)
-  await shop.type(`${REPLAY} --scan --yes`)
-  expect(await shop.redriveAndFinish()).toEqual({ twice: ['prepare-parcel foreign'] })
+  expect((await shop.type(`${REPLAY} ${flag} --scan`, code)).words).toMatch(/other Region/)
+  await shop.type(`${REPLAY} ${flag} --scan --yes`, code)
+  expect(await shop.redriveAndFinish()).toEqual(audit)
 })
 
 it('both Regions handle an event that was sent, but is still pending in the replica', async () => {
@@ -197,7 +200,7 @@ it.each([
   await second.deploy({ takeOverRegions: [] })
   await shop.pass(3 * MINUTE)
   await shop.deploy({ hasRelay: true, hasSweeper: true })
-  const from = setsFrom ? `--from ${new Date(shop.now()).toISOString()}` : ''
+  const from = setsFrom ? `--from ${new Date(shop.now()).toISOString()}` : '--out-of-order'
   await shop.place('own', 'after')
   await shop.pass(3 * MINUTE)
 

@@ -283,7 +283,8 @@ describe('restoring a ledger', () => {
     page.says('Purge the dead-letter queue')
     if (mistake !== 'dead-letter queue') shop.queuesOf('shop').deadLetters.purge()
     page.says('(lost-events.md#after-a-queue-was-purged)')
-    await repair.next('verify --after-seconds 0 --repair --yes', 1)
+    await repair.next('verify --after-seconds 0 --repair --yes', mistake === 'queue' ? 1 : 0)
+    if (mistake === 'queue') await page.confirm('verify --after-seconds 0 --repair --out-of-order')
     const only = mistake === '--handler' ? '' : '--handler shop/confirm'
     const unwanted = steps.discardsById ? `${idOf(shop, 'unwanted')} ${steps.discardsById}` : 'shop unwanted --related'
     await page.type(`discard ${unwanted} ${only} --reason test --yes`)

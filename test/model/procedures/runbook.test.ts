@@ -97,7 +97,11 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     for (const name of names) await shop.type(`resume ${name} --yes`)
     await placeInGroup(shop, 'newer')
     const replay = await shop.read('operate/lost-events.md', { ...NAMES, 'shop/reserve-stock': 'shop/remind' })
-    await replay.next('replay --missing')
+    const { words } = await replay.next('replay --missing', 1)
+    expect(words).toContain('add --out-of-order')
+    await replay.type(
+      'replay --missing --source shop --handler shop/confirm shop/remind --from 2h --out-of-order --yes',
+    )
     await expectOnlyLate(shop, missed, 'confirm missed')
   })
 

@@ -586,7 +586,7 @@ describe('--missing', () => {
     expect((await shop.type(`${REPLAY} --missing`)).out).toMatch(/Next, add:\n {2}--scan .*\n$/)
   })
 
-  it('is never advised together with --with-discarded, which it refuses', async () => {
+  it('is advised together with --with-discarded', async () => {
     const shop = await openShop()
     await shop.order(1)
     const id = await shop.write({ key: 'discarded' })
@@ -597,15 +597,13 @@ describe('--missing', () => {
 
     for (const line of [`${REPLAY} --scan`, `replay ${id} --handler shop/pay`]) {
       expect((await shop.type(line)).said).toContain('replay with --with-discarded')
-      const { said } = await shop.type(`${line} --missing`)
-      expect(said).toContain('discarded')
-      expect(said).not.toContain('--with-discarded')
+      expect((await shop.type(`${line} --missing`)).said).toContain('--with-discarded')
     }
 
-    expect((await shop.type(`${REPLAY} --scan --with-discarded`)).said).not.toContain('--missing')
+    expect((await shop.type(`${REPLAY} --scan --with-discarded`)).said).toContain('use --missing')
     const named = 'replay shop retrying --handler shop/pay'
     expect((await shop.type(named)).said).toContain('After a purge, add --missing')
-    expect((await shop.type(`${named} --with-discarded`)).said).toContain('replace --with-discarded by --missing')
+    expect((await shop.type(`${named} --with-discarded`)).said).toContain('After a purge, add --missing')
   })
 
   it('advises a replay by id for an event that `when` declined, which runs no other event', async () => {

@@ -142,7 +142,7 @@ describe('replaying a discarded event', () => {
     await run()
     expect(await start({ withDiscarded: true, again: false })).toMatchObject({ replayed: 3, left: 0 })
     expect((await run()).view).toEqual(['1', '2', '3'])
-    await expect(start({ withDiscarded: true, missing: true })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(await start({ withDiscarded: true, missing: true })).toMatchObject({ replayed: 0, left: 0 })
   })
 
   it('sends the event if it was handled originally and discarded only during an earlier replay', async () => {

@@ -181,6 +181,14 @@ describe.each([REPAIR, missingFor('pay')])('event 2 of a group was purged, and `
     expect(await typeAndRun(shop, `${command} --yes`)).toMatchObject({ code: 0, done })
   })
 
+  it("control: sends both if event 3 was purged too, and the queue has only the command's own messages", async () => {
+    const shop = await openShop()
+    for (const n of upTo(30)) await shop.write({ key: `ungrouped/${n}` })
+    await lose(shop, 'a/2', 'a/3')
+    const { code, done } = await typeAndRun(shop, `${command} --yes`)
+    expect([code, done.filter((run) => run.includes('a/'))]).toEqual([0, ['pay a/2', 'pay a/3']])
+  })
+
   it('control: sends both if event 3 was purged during its retries', async () => {
     const shop = await openShop({ handler: { maxAttempts: 100 } })
     await lose(shop, 'a/2')
