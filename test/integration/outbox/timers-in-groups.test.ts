@@ -3,6 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/index.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
+import { MAX_BODY_BYTES } from '../../../src/table/row.ts'
+import { createClaimer } from '../../../src/worker/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, atEachRequest, followedBy, precededBy, refused, unanswered } from '../../support/faults/wire.ts'
 import { REGION } from '../../support/outbox-rows.ts'
@@ -83,6 +85,15 @@ describe('a timer waits in line with its group', () => {
     const id = await shop.setTimer(given)
     await shop.fire()
     expect(events).toMatchObject([{ ...given, ...UNPAID, id, sequence: expect.any(Number) }])
+  })
+
+  it('and joins it no earlier than its time, even if the wake-up is early', async () => {
+    const shop = openWiredTimers()
+    const deliverAt = shop.clock.now() + MINUTE
+    await shop.setTimer({ deliverAt })
+    shop.skip(MINUTE - 900)
+    await shop.wake()
+    expect(Number(shop.groupRows()[0]?.['created']?.N)).toBeGreaterThanOrEqual(deliverAt)
   })
 
   it('again each time that its handler sets it', async () => {
@@ -255,6 +266,14 @@ describe('many timers of one group', () => {
     expect(shop.done).toEqual(expected)
   })
 
+  it('fit into their transactions around midnight, which need one more action', async () => {
+    const shop = openWiredTimers()
+    shop.skip(DAY - (shop.clock.now() % DAY) - 3 * MINUTE)
+    await setMany(shop, 130)
+    await shop.sweep()
+    expect([shop.groupRows().length, shop.logs]).toEqual([130, []])
+  })
+
   it('are split so that large ones fit into a transaction', async () => {
     const shop = openWiredTimers()
     await setMany(shop, 14, () => randomBytes(380_000).toString('base64'))
@@ -326,7 +345,8 @@ describe.each([
 
   it('makes an earlier timer a dead letter, which a redrive sends without the group', async () => {
     const shop = openWiredTimers()
-    const id = await shop.setTimer()
+    const id = await shop.setTimer({ deliverAt: shop.clock.now() + 30 * DAY })
+    shop.skip(30 * DAY)
     await writeFirst(shop)
     await shop.fire()
     const { items } = await listDeadLetters(shop.system, { select: { group } })
@@ -359,6 +379,28 @@ it("a timer does not end the hold of a worker's group", async () => {
   await world.pass(10 * MINUTE)
   expect([world.isDead('timer'), world.runs]).toEqual([true, ['pay dies']])
   await worker.stop()
+})
+
+it("a timer is refused while a claimer has its group's event, and accepted once that is acknowledged", async () => {
+  const world = openWiredWorkers()
+  const { client, tableName, clock } = world.shared
+  const outbox = createOutbox({ client, tableName, clock, region: REGION })
+  const events = [{ ...GROUP, type: 'order.placed', data: 'timer', deliverAt: clock.now() + HOUR }]
+  await world.write({ group })
+  const claimer = createClaimer({ ...world.wired(), consumer: 'export', handler: 'write' })
+  const [claimed] = await world.answered(claimer.claim({ limit: 1 }))
+  await expect(outbox.transact({ events })).rejects.toThrow(/workers handle/)
+
+  await world.answered(Promise.resolve(claimed?.acknowledge()))
+  await world.drain()
+  expect((await outbox.transact({ events })).events).toMatchObject([{ state: 'waiting' }])
+})
+
+it('a timer is refused if its message would be too large with the group', async () => {
+  const shop = openWiredTimers()
+  const large = { data: 'x'.repeat(MAX_BODY_BYTES - 500), timer: undefined }
+  await shop.setTimer({ ...large, key: 'fits' })
+  await expect(shop.setTimer({ ...large, group: 'g'.repeat(500) })).rejects.toThrow(/A message can have at most/)
 })
 
 it('one call cannot give a group both a timer and numbers of its own', async () => {
