@@ -1,11 +1,15 @@
 import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, type HandlerOptions, on } from '../../../src/handler/define/handler.ts'
 import { listDeadLetters, listRetries, redrive, verify } from '../../../src/ops/index.ts'
+import { bodyFor } from '../../support/identity.ts'
 import type { Process } from '../simulator/process.ts'
 import type { FaultPlan } from '../simulator/simulator.ts'
 import { count, nameOf, openSite, type RUNNERS } from '../simulator/site.ts'
 
-/** A handler's name, followed by the work that it commits, such as `book` or `book-load:book` or `both:book+pay`. */
+/**
+ * A handler's name, which may be followed by the work that it commits, such as `book` or `book-load:book`.
+ * A version whose first handler is `d/book` has the name `d` instead of `c`.
+ */
 export type HandlerSpec = string
 
 export type Run = { readonly name: string; readonly event: Event; readonly process: Process }
@@ -13,7 +17,7 @@ export type Run = { readonly name: string; readonly event: Event; readonly proce
 type Options = Partial<FaultPlan> & {
   readonly runner: (typeof RUNNERS)[number]
   readonly first: readonly HandlerSpec[]
-  readonly handler?: HandlerOptions
+  readonly handler?: (name: string) => HandlerOptions
 }
 
 export type Deployments = ReturnType<typeof openDeployments>
@@ -22,23 +26,29 @@ export type Deployments = ReturnType<typeof openDeployments>
 export function openDeployments({ runner, first, handler, ...faultPlan }: Options) {
   let live = [first]
   let starts = 0
+  let duplicates = 0
   const versionOf = new Map<Process, readonly HandlerSpec[]>()
 
   const handlerOf = (process: Process, spec: HandlerSpec) => {
-    const [name = '', work = name] = spec.split(':')
+    const [name = '', work = name] = spec.replace('d/', '').split(':')
     const run = async (event: Event, context: HandlerContext): Promise<void> => {
       world.runs.push(`${name} ${nameOf(event)}`)
       await world.act({ name, event, process })
       if (world.failing.has(`${name} ${nameOf(event)}`)) throw new Error('down')
       await count(work, event, context)
     }
-    return on('t', name, run, { maxAttempts: 100, backoff: { firstSeconds: 60, capSeconds: 60 }, ...handler })
+    return on('t', name, run, { maxAttempts: 100, backoff: { firstSeconds: 60, capSeconds: 60 }, ...handler?.(name) })
   }
   const site = openSite({
     runner,
     workers: 2,
     longPolls: true,
+    isMapped: true,
     ...faultPlan,
+    names: (process) => {
+      if (!versionOf.get(process)?.[0]?.startsWith('d/')) return {}
+      return { name: 'd', ...(runner === 'worker' && { formerName: 'c' }) }
+    },
     handlers: (process) => {
       const version = live[starts++ % live.length] ?? []
       versionOf.set(process, version)
@@ -66,6 +76,15 @@ export function openDeployments({ runner, first, handler, ...faultPlan }: Option
       const stays = versions.length > 1 ? workers.find(([, version]) => version === versions[0]) : undefined
       starts = stays === undefined ? 0 : 1
       for (const [process] of workers) if (process !== stays?.[0]) process.kill('by a deployment')
+    },
+    deadLetterQueue: site.deadLetters,
+    /** Delivers an event to a consumer once more, as the relay does after a lost response. */
+    duplicate: ({ id, group, names }: ReturnType<typeof site.write>): void => {
+      if (isWorker) return
+      const MessageBody = bodyFor(names, { type: 't', data: null })
+      const MessageGroupId = group === undefined ? id : `shop/${group}`
+      const MessageDeduplicationId = String(++duplicates)
+      void site.sqs.put(site.queue.name, { Id: '0', MessageBody, MessageGroupId, MessageDeduplicationId })
     },
     deadLetters: async () => (await operate((system) => listDeadLetters(system))).items,
     retries: async () => (await operate((system) => listRetries(system))).items,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { discard, replay } from '../../../src/ops/index.ts'
-import { DAY, MINUTE } from '../../support/durations.ts'
+import { discard, redrive, replay } from '../../../src/ops/index.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { RUNNERS } from '../simulator/site.ts'
 import { type Deployments, type HandlerSpec, openDeployments } from './deployments.ts'
 
@@ -57,6 +57,17 @@ describe.each(RUNNERS)('a %s', (runner) => {
       await expectNoAlarm(site)
     })
 
+    it('does not repeat finished work after its own name has changed', async () => {
+      const site = await begin(['book', 'mail'], 'mail g1')
+      await deployAndFix(site, ['d/book', 'mail'])
+      expect(site.effects).toEqual(['book g1'])
+      expect(JSON.stringify(await site.deadLetters())).toContain('c/mail began this event')
+
+      await site.redriveAll()
+      await site.pass(SOON)
+      expect(sorted(site)).toEqual(['book g1', 'book g2', 'mail g1', 'mail g2'])
+    })
+
     it('runs an added handler for the retrying and the queued event', async () => {
       const site = await begin(['book', 'mail'], 'mail g1')
       await deployAndFix(site, ['book', 'pay', 'mail'])
@@ -99,6 +110,16 @@ describe.each(RUNNERS)('a %s', (runner) => {
       site.failing.clear()
       await site.pass(SOON)
       expect(site.effects).toEqual(['book-load g1', 'book-load g2'])
+      await expectNoAlarm(site)
+    })
+
+    it('keeps the order of the group if the rename is rolled back', async () => {
+      const site = await begin(['book'], 'book g1')
+      await deployAndFix(site, ['book-load'])
+      await deployAndFix(site, ['book'])
+      await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/book-load' }, as: 'c/book' }))
+      await site.pass(SOON)
+      expect(site.effects).toEqual(['book g1', 'book g2'])
       await expectNoAlarm(site)
     })
 
@@ -152,18 +173,21 @@ describe.each(RUNNERS)('a %s', (runner) => {
     await expectNoAlarm(site)
   })
 
-  it('runs each event once while two names overlap under load', async () => {
+  it.each([
+    ['a handler', 'book-load:book'],
+    ['the whole consumer', 'd/book'],
+  ])('runs each event once while two names of %s overlap under load', async (_, renamed) => {
     const old = ['book']
     const site = openDeployments({ runner, first: old })
     site.act = ({ process }) => process.clock.sleep(700)
     for (let n = 0; n < 120; n++) {
-      if (n === 20) site.deploy(old, ['book-load:book'])
+      if (n === 20) site.deploy(old, [renamed])
       site.write(n % 2 === 0 ? `g${n % 6}-` : undefined)
       await site.pass(500)
     }
     await site.pass(SOON)
 
-    expect(site.runs.some((run) => run.startsWith('book-load'))).toBe(true)
+    expect(new Set(site.rows().flatMap(({ name, runs }) => (runs > 0 ? name : []))).size).toBe(2)
     expect(site.effects).toHaveLength(120)
     expect(new Set(site.effects).size).toBe(120)
   })
@@ -198,8 +222,56 @@ describe.each(RUNNERS)('a %s', (runner) => {
   })
 })
 
+describe('a consumer that claims the next event early', () => {
+  it('skips the duplicates in a batch that the old name has finished', async () => {
+    const site = openDeployments({ runner: 'Lambda consumer', first: ['book'] })
+    const finished = [site.write('g'), site.write('g')]
+    await site.pass(MINUTE)
+    site.deploy(['book-load'])
+    site.write('h')
+    await site.pass(MINUTE)
+
+    for (const event of finished) {
+      site.write('g')
+      site.duplicate(event)
+    }
+    await site.pass(SOON)
+    expect(site.effects).toEqual(['book g1', 'book g2', 'book-load h1', 'book-load g3', 'book-load g4'])
+    await expectNoAlarm(site)
+  })
+
+  it('skips the parked events that the old name has finished, when their group is released', async () => {
+    const handler = (name: string) => ({
+      maxAttempts: 1,
+      ...(name === 'book' && { onDeadLetter: 'continue' as const }),
+    })
+    const site = openDeployments({ runner: 'Lambda consumer', first: ['book', 'mail'], handler })
+    site.failing.add('mail g1')
+    const finished = [site.write('g'), site.write('g'), site.write('g')]
+    await site.pass(MINUTE)
+    site.deploy(['book-load', 'mail'])
+    site.write('g')
+    for (const event of finished.slice(1)) site.duplicate(event)
+    site.write('g')
+    await site.pass(2 * HOUR)
+    expect((await site.deadLetters()).filter(({ handler }) => handler === 'c/book-load')).toHaveLength(4)
+
+    site.failing.clear()
+    await site.redriveAll()
+    await site.pass(SOON)
+    const booked = site.effects.filter((one) => one.startsWith('book'))
+    expect(booked).toEqual(['book g1', 'book g2', 'book g3', 'book-load g4', 'book-load g5'])
+    expect(site.effects).toHaveLength(10)
+    await expectNoAlarm(site)
+  })
+})
+
 it('a replay runs an event that the new name has skipped', async () => {
-  const site = openDeployments({ runner: 'Lambda consumer', first: ['book', 'mail'], handler: { replayable: true } })
+  const site = openDeployments({
+    runner: 'Lambda consumer',
+    first: ['book', 'mail'],
+    handler: () => ({ replayable: true }),
+  })
   site.failing.add('mail g1')
   const { id } = site.write('g')
   await site.pass(20_000)
@@ -214,7 +286,7 @@ it('a replay runs an event that the new name has skipped', async () => {
 })
 
 it("a worker's redrive does not repeat a renamed handler, even after its ledger row has expired", async () => {
-  const site = openDeployments({ runner: 'worker', first: ['book', 'mail'], handler: { maxAttempts: 1 } })
+  const site = openDeployments({ runner: 'worker', first: ['book', 'mail'], handler: () => ({ maxAttempts: 1 }) })
   site.failing.add('mail g1')
   site.write('g')
   await site.pass(MINUTE)

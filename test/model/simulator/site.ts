@@ -1,5 +1,5 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { createConsumer } from '../../../src/consumer/consumer.ts'
+import { type Consumer, createConsumer } from '../../../src/consumer/consumer.ts'
 import type { Decode } from '../../../src/consumer/message.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
@@ -29,6 +29,8 @@ const RESTART_MS = 3000
 type SiteOptions = Partial<SimulatorOptions> & {
   readonly runner: Runner
   readonly handlers: (process: Process) => readonly Handler[]
+  /** Replaces the name `c`. It is called after `handlers`. */
+  readonly names?: (process: Process) => { readonly name?: string; readonly formerName?: string }
   readonly workers?: number
   readonly concurrency?: number
   readonly leaseSeconds?: number
@@ -39,6 +41,8 @@ type SiteOptions = Partial<SimulatorOptions> & {
   readonly atOnce?: number
   readonly functionMs?: number
   readonly canExit?: boolean
+  /** Gives the records an `awsRegion`, by which a consumer tells an event source mapping from a custom poller. */
+  readonly isMapped?: boolean
   readonly longPolls?: boolean
   readonly decode?: Decode
   /** Uses a standard queue instead of a FIFO queue. */
@@ -64,6 +68,7 @@ export function openSite(options: SiteOptions) {
   const {
     runner,
     handlers,
+    names,
     workers = 1,
     concurrency = 10,
     leaseSeconds = 30,
@@ -72,6 +77,7 @@ export function openSite(options: SiteOptions) {
     atOnce = 2,
     functionMs,
     canExit,
+    isMapped,
     longPolls,
     decode,
     isStandard,
@@ -111,6 +117,7 @@ export function openSite(options: SiteOptions) {
       name: 'c',
       clock: process.clock,
       handlers: handlers(process),
+      ...names?.(process),
       logger: { info: log, warn: log, error: log },
       telemetry,
       ledger: asOnAws(createLedger({ ...table, client: ledgerClientFor(process), tableName: 'ledger' })),
@@ -130,11 +137,13 @@ export function openSite(options: SiteOptions) {
       simulator.violation(`${process.name} must keep polling after any fault, but its loop threw ${String(error)}`),
     )
   }
-  const consumerOf = (process: Process) => {
+  const consumerOf = (process: Process): Consumer => {
     const parts = { ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) }
-    return runner === 'processOnce'
-      ? createOnceLoop(parts, onceLease)
-      : createConsumer({ ...parts, retentionSeconds, ...(decode && { decode }) })
+    if (runner === 'processOnce') return createOnceLoop(parts, onceLease)
+    const consumer = createConsumer({ ...parts, retentionSeconds, ...(decode && { decode }) })
+    if (!isMapped) return consumer
+    return ({ Records }, context) =>
+      consumer({ Records: Records.map((one) => ({ ...one, awsRegion: REGION })) }, context)
   }
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
   else
