@@ -58,7 +58,9 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
 
   const { source } = eventNamesOf(event)
   const isOfEvent = (row: LedgerRow): boolean =>
-    !isExpired(row, clock.now()) && row.round >= (event.life ?? 0) && (row.event?.source ?? source) === source
+    !isExpired(row, clock.now()) &&
+    (event.life === undefined || row.round >= event.life) &&
+    (row.event?.source ?? source) === source
   const rows = read.flatMap((row) => (row !== undefined && isOfEvent(row) ? row : []))
   return decide({ task, claim, byVersion, rows, now: clock.now(), random: clock.random })
 }
@@ -120,9 +122,13 @@ const isOf =
   (row: LedgerRow): boolean =>
     row.name === name
 
-/** A discarded event counts, because an operator has decided that it must not run. */
+/**
+ * A discarded event counts, because an operator has decided that it must not run. So does a stored message that a
+ * command has addressed to the rival, which will run it by rule 1.
+ */
 function hasBegun(row: LedgerRow): boolean {
-  return stateOf(row) === 'discarded' || (row.runs > 0 && stateOf(row) !== 'moved')
+  if (stateOf(row) === 'moved') return false
+  return row.runs > 0 || stateOf(row) === 'discarded' || (row.version === undefined && hasLetter(row))
 }
 
 /** A handler has also finished an event that it has skipped, or is running again in a replay. */

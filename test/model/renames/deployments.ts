@@ -16,6 +16,7 @@ export type Run = { readonly name: string; readonly event: Event; readonly proce
 
 type Options = Partial<FaultPlan> & {
   readonly runner: (typeof RUNNERS)[number]
+  readonly isStandard?: boolean
   readonly first: readonly HandlerSpec[]
   readonly handler?: (name: string) => HandlerOptions
 }
@@ -23,7 +24,7 @@ type Options = Partial<FaultPlan> & {
 export type Deployments = ReturnType<typeof openDeployments>
 
 /** A site whose handlers can be deployed again. Runs such as `book g1` fail while they are in `failing`. */
-export function openDeployments({ runner, first, handler, ...faultPlan }: Options) {
+export function openDeployments({ runner, first, handler, ...more }: Options) {
   let live = [first]
   let starts = 0
   let duplicates = 0
@@ -44,8 +45,8 @@ export function openDeployments({ runner, first, handler, ...faultPlan }: Option
     workers: 2,
     longPolls: true,
     isMapped: true,
-    ...faultPlan,
-    names: (process) => {
+    ...more,
+    namesOf: (process) => {
       if (!versionOf.get(process)?.[0]?.startsWith('d/')) return {}
       return { name: 'd', ...(runner === 'worker' && { formerName: 'c' }) }
     },
@@ -83,8 +84,8 @@ export function openDeployments({ runner, first, handler, ...faultPlan }: Option
       if (isWorker) return
       const MessageBody = bodyFor(names, { type: 't', data: null })
       const MessageGroupId = group === undefined ? id : `shop/${group}`
-      const MessageDeduplicationId = String(++duplicates)
-      void site.sqs.put(site.queue.name, { Id: '0', MessageBody, MessageGroupId, MessageDeduplicationId })
+      const order = more.isStandard ? {} : { MessageGroupId, MessageDeduplicationId: String(++duplicates) }
+      void site.sqs.put(site.queue.name, { Id: '0', MessageBody, ...order })
     },
     deadLetters: async () => (await operate((system) => listDeadLetters(system))).items,
     retries: async () => (await operate((system) => listRetries(system))).items,

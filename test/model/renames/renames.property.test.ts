@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { permanentError } from '../../../src/index.ts'
-import { redrive } from '../../../src/ops/index.ts'
+import { discard, redrive } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { runs } from '../runs.ts'
 import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
@@ -46,10 +46,20 @@ const plan = fc.record({
 
 /** The redrives of "Rename a handler" in docs/guides/changes.md, for each other name. */
 async function redriveTo(site: Deployments, current: Name): Promise<void> {
-  for (const old of NAMES.filter((one) => one !== current))
+  const others = NAMES.filter((one) => one !== current).map((one) => `c/${one}`)
+  for (const handler of others) {
+    // `--as` always runs an event, so the operator discards those that a third name has finished.
+    const finished = site
+      .rows()
+      .filter(({ name, status, closed }) => others.includes(name) && status === 'done' && !closed)
+    const ids = finished.map(({ id }) => id)
     await site
-      .operate((system) => redrive(system, { by: 'ann', select: { handler: `c/${old}` }, as: `c/${current}` }))
+      .operate(async (system) => {
+        if (ids.length > 0) await discard(system, { by: 'ann', reason: 'booked', select: { ids, handler } })
+        await redrive(system, { by: 'ann', select: { handler }, as: `c/${current}` })
+      })
       .catch(unlessFaultsAreOn(site))
+  }
   await site.redriveAll().catch(unlessFaultsAreOn(site))
 }
 

@@ -266,6 +266,45 @@ describe('a consumer that claims the next event early', () => {
   })
 })
 
+it('`redrive --as` keeps the place of a parked event whose duplicate was parked under the new name', async () => {
+  const site = openDeployments({ runner: 'Lambda consumer', first: ['book'], handler: () => ({ maxAttempts: 1 }) })
+  site.failing.add('book g1')
+  site.write('g')
+  const second = site.write('g')
+  site.write('g')
+  await site.pass(MINUTE)
+  site.deploy(['book-load'])
+  site.duplicate(second)
+  await site.pass(MINUTE)
+
+  await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/book' }, as: 'c/book-load' }))
+  await site.pass(SOON)
+  expect(site.effects).toEqual(['book-load g1', 'book-load g2', 'book-load g3'])
+  await expectNoAlarm(site)
+  expect(site.ledger.items().filter((item) => item['data'] !== undefined)).toEqual([])
+})
+
+it('a third name does not run an event that `redrive --as` has sent to the second', async () => {
+  const handler = () => ({ maxAttempts: 1 })
+  const site = openDeployments({ runner: 'Lambda consumer', first: ['a:book'], handler, isStandard: true })
+  site.failing.add('a k1')
+  const event = site.write()
+  await site.pass(MINUTE)
+  site.deploy(['b:book'])
+  site.write()
+  await site.pass(MINUTE)
+  site.deploy(['c:book'])
+  site.write()
+  await site.pass(MINUTE)
+
+  await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/a' }, as: 'c/b' }))
+  site.duplicate(event)
+  await site.pass(MINUTE)
+  site.deploy(['b:book'])
+  await site.pass(20 * MINUTE)
+  expect(site.effects).toEqual(['book k2', 'book k3', 'book k1'])
+})
+
 it('a replay runs an event that the new name has skipped', async () => {
   const site = openDeployments({
     runner: 'Lambda consumer',

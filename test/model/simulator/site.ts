@@ -30,7 +30,7 @@ type SiteOptions = Partial<SimulatorOptions> & {
   readonly runner: Runner
   readonly handlers: (process: Process) => readonly Handler[]
   /** Replaces the name `c`. It is called after `handlers`. */
-  readonly names?: (process: Process) => { readonly name?: string; readonly formerName?: string }
+  readonly namesOf?: (process: Process) => { readonly name?: string; readonly formerName?: string }
   readonly workers?: number
   readonly concurrency?: number
   readonly leaseSeconds?: number
@@ -68,7 +68,7 @@ export function openSite(options: SiteOptions) {
   const {
     runner,
     handlers,
-    names,
+    namesOf,
     workers = 1,
     concurrency = 10,
     leaseSeconds = 30,
@@ -117,7 +117,7 @@ export function openSite(options: SiteOptions) {
       name: 'c',
       clock: process.clock,
       handlers: handlers(process),
-      ...names?.(process),
+      ...namesOf?.(process),
       logger: { info: log, warn: log, error: log },
       telemetry,
       ledger: asOnAws(createLedger({ ...table, client: ledgerClientFor(process), tableName: 'ledger' })),
@@ -243,7 +243,7 @@ export function openSite(options: SiteOptions) {
 }
 
 /** With a test's clock, a new version would not wait for the other processes, but tell them through shared memory. */
-function asOnAws(ledger: Ledger): Ledger {
+export function asOnAws(ledger: Ledger): Ledger {
   return { ...ledger, watchVersions: (options) => ledger.watchVersions({ ...options, isLocal: false }) }
 }
 

@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest'
+import { describeState } from '../../../src/console/views/describe-state.ts'
+import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
+import { pause } from '../../../src/ops/index.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
+import { asks, type Match, refused } from '../../support/faults/wire.ts'
+import { typeIn } from '../../support/setups/wired-cli.ts'
+import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+
+const READS_LIST = asks('BatchGetItem', '! versions')
+const WRITES_LIST = asks('UpdateItem', '! versions')
+const DENIED = refused('AccessDeniedException')
+
+/** `book` has finished the event `a`, and `mail` is retrying it. As on Lambda, a new version has to wait. */
+async function openShop() {
+  const shop = openWiredShop({ names: ['book', 'mail'], handler: { maxAttempts: 9 }, canExit: true })
+  shop.failOnly('mail a')
+  const [id] = await shop.order(['a'])
+  shop.fix()
+  return { shop, id }
+}
+
+const rename = (shop: WiredShop): void => shop.deploy({ names: ['book-load', 'mail'] })
+
+it('`show` and the console say which name had finished a skipped event', async () => {
+  const { shop, id } = await openShop()
+  rename(shop)
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['book a', 'mail a'])
+
+  const { words } = await typeIn(shop, `show ${id}`)
+  expect(words).toContain('skipped c/book had finished the event, so it did not run again under this name')
+  expect(words).not.toContain('`when`')
+  const ledger = { client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
+  const { row } = (await readLedgerEntry(ledger, { id, name: 'c/book-load' })) ?? {}
+  expect(JSON.stringify(row && describeState(row))).toContain('without a run, because c/book had finished it')
+})
+
+it.each<[string, Match]>([
+  ['write the list of versions', WRITES_LIST],
+  ['read the list of versions', READS_LIST],
+  ['use UpdateItem', asks('UpdateItem')],
+  ['use BatchGetItem', asks('BatchGetItem', '"pause"')],
+])('a role that may not %s handles events after a rename', async (_, match) => {
+  const { shop } = await openShop()
+  await shop.run(MINUTE)
+  shop.consumer.always(match, DENIED)
+  rename(shop)
+  await shop.order(['b'])
+  await shop.run(MINUTE)
+  expect(shop.done).toEqual(['book a', 'mail a', 'book-load b', 'mail b'])
+})
+
+it('a role that may not write the list still skips what the old name has finished', async () => {
+  const { shop } = await openShop()
+  shop.consumer.always(WRITES_LIST, DENIED)
+  rename(shop)
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['book a', 'mail a'])
+})
+
+it('a role that may not read the list still sees a pause', async () => {
+  const { shop } = await openShop()
+  shop.consumer.always(READS_LIST, DENIED)
+  await pause(shop.system, { ...ANN, name: 'c/mail' })
+  shop.deploy()
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['book a'])
+})
+
+describe.each<[string, Match]>([
+  ['write the list', WRITES_LIST],
+  ['read the list', READS_LIST],
+  ["read the old name's row", asks('BatchGetItem', '"c/book"')],
+])('while a new name cannot %s', (_, match) => {
+  it('it runs nothing, and uses up no attempt', async () => {
+    const { shop } = await openShop()
+    const endOutage = shop.consumer.always(match, refused())
+    shop.deploy({ names: ['book-load', 'mail'], handler: { maxAttempts: 1 } })
+    await shop.order(['b'])
+    await shop.run(20 * MINUTE)
+    expect(shop.runs.filter((run) => run.startsWith('book'))).toEqual(['book a'])
+
+    endOutage()
+    await shop.run(HOUR)
+    expect(shop.done.toSorted()).toEqual(['book a', 'book-load b', 'mail a', 'mail b'])
+  })
+})
