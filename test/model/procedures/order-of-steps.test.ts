@@ -15,7 +15,7 @@ const namesOf = ({ record }: Shop, effect: string): string[] =>
 
 describe('a handler that works in pages is renamed, and its events are replayed to the new name', () => {
   /** The first of two orders has died on its second page. The queue is not read until both commands have ended. */
-  async function renameAndReplay(when: 'before step 4' | 'after step 4'): Promise<string[]> {
+  async function renameAndReplay(when: 'before the redrive' | 'after the redrive'): Promise<string[]> {
     const finished: string[] = []
     let isBroken = true
     const named = (name: string) => {
@@ -34,23 +34,22 @@ describe('a handler that works in pages is renamed, and its events are replayed 
     await shop.deploy({ consumers: { shop: { ...named('send-confirmation'), isEnabled: false } } })
 
     const page = await shop.read('guides/changes.md#rename-a-handler')
-    page.says('Do not replay to the new name before step 4')
     const replay = () =>
       shop.type('replay --missing --source shop --handler shop/send-confirmation --scan --yes', 'any')
-    if (when === 'before step 4') await replay()
+    if (when === 'before the redrive') await replay()
     await page.confirm('redrive --handler shop/confirm --as')
-    if (when === 'after step 4') await replay()
+    if (when === 'after the redrive') await replay()
     await shop.deploy({ consumers: { shop: { isEnabled: true } } })
     await shop.pass(10 * MINUTE)
     return finished
   }
 
   it('the group keeps its order if the replay follows the redrive', async () => {
-    expect(await renameAndReplay('after step 4')).toEqual(['first', 'second'])
+    expect(await renameAndReplay('after the redrive')).toEqual(['first', 'second'])
   })
 
   it('a held group also keeps it if the replay is still queued', async () => {
-    expect(await renameAndReplay('before step 4')).toEqual(['first', 'second'])
+    expect(await renameAndReplay('before the redrive')).toEqual(['first', 'second'])
   })
 })
 

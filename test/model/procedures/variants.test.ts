@@ -61,7 +61,7 @@ describe('a handler is renamed, and one of another type keeps the old name', () 
     const id = idOf(shop, 'dead')
     const page = await shop.read(SECTION, { redrive: `redrive ${id}`, discard: 'discard --type order.placed' })
     const list = 'dead-letters --each --handler shop/confirm --type order.placed'
-    page.says(`\`${list}\`, and put their ids after \`redrive\``)
+    page.says(`\`${list}\`, and put their ids after \`redrive\` in step 3`)
     const { out } = await page.type(list, 1)
     expect(out).toContain(id)
     expect(out).not.toContain(idOf(shop, 'namesake'))
