@@ -49,7 +49,7 @@ export type Scope = {
    * Whether an earlier `verify` run recorded this event as lost. Such an event is checked however recently it was sent,
    * and is reported as lost even if it seems to be only waiting.
    */
-  readonly wasLost?: (recipient: Recipient, event: Identity) => boolean
+  readonly wasLost?: (recipient: Recipient, event: Identity) => { readonly handlers: readonly string[] } | undefined
 }
 
 const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
@@ -80,15 +80,15 @@ export function deliveriesOf(
   const reached = [...new Set(found.flat())]
   const source = rowNames(key)?.source ?? ''
   const early = wasLost && relayedEventOf(image)
-  const wasLostBy = (recipient: Recipient): boolean => early !== undefined && wasLost?.(recipient, early) === true
-  const bypassed = isYoung ? [] : bypassedConsumers(recipients, image, { source, sent, reached, wasLostBy })
+  const lostBy = (recipient: Recipient): readonly string[] | undefined => early && wasLost?.(recipient, early)?.handlers
+  const bypassed = isYoung ? [] : bypassedConsumers(recipients, image, { source, sent, reached, lostBy })
   const own = [...reached, ...bypassed]
   const event = early ?? (own.length === 0 || isYoung ? undefined : relayedEventOf(image))
 
   return [
     ...others.map((): Delivery => ({ status: 'unknown', why: 'other-destination' })),
     ...own.map((recipient): Delivery => {
-      if (isYoung && !wasLostBy(recipient)) return { status: 'young', recipient }
+      if (isYoung && lostBy(recipient) === undefined) return { status: 'young', recipient }
       if (event === undefined) return { status: 'unknown', why: recipient.unknown ?? 'decoded', recipient }
       const why = recipient.unknown ?? whyUnknown(event, recipient, now)
       return why === undefined ? { status: 'due', recipient, event } : { status: 'unknown', why, recipient }

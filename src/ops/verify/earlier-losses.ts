@@ -64,8 +64,7 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
     [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
     ({ consumer }) => consumer,
   )
-  const find = createLossFinder(check, state.losses)
-  const wasLost: VerifyContext['wasLost'] = (recipient, event) => find(recipient, event) !== undefined
+  const wasLost = createLossFinder(check, state.losses)
 
   return {
     ...(state.losses.listed.length > 0 && { wasLost }),

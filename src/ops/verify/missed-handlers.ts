@@ -1,10 +1,10 @@
 import { type RowImage, textOf } from '../../table/read-row.ts'
 import type { SentRecord } from '../../table/sent.ts'
 import type { DeliveryVerdict } from '../wiring/classify-delivery.ts'
-import { lastChange } from '../wiring/handler-records.ts'
+import { lastChange, withoutRecord } from '../wiring/handler-records.ts'
 import { type DeliveryFacts, ownHandlers } from '../wiring/owed-handlers.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
-import { rolledBackHandlers } from '../wiring/rollbacks.ts'
+import { rolledBackHandlers, stillOwing } from '../wiring/rollbacks.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 
 /*
@@ -15,17 +15,25 @@ import { directRoutes } from '../wiring/unrouted.ts'
  *   3. The rollback has removed the type's route, so the event never reached the consumer.
  */
 
-/** Makes an event unaccounted if such a handler has missed it. One that is still waiting may yet reach the handler. */
-export function withMissedHandlers(verdict: DeliveryVerdict, facts: DeliveryFacts, wasLost = false): DeliveryVerdict {
+/**
+ * Makes an event unaccounted if such a handler has missed it. One that is still waiting may yet reach the handler.
+ * `lostBy` are the handlers that the verifier has stored for it.
+ */
+export function withMissedHandlers(
+  verdict: DeliveryVerdict,
+  facts: DeliveryFacts,
+  lostBy?: readonly string[],
+): DeliveryVerdict {
   const { event, handlerRecords, consumer } = facts
   const { status, handlers, skipped = [], renamed = [] } = verdict
   if (status === 'waiting') return verdict
 
-  const takenAt = Math.max(event.first, lastChange(handlerRecords))
-  const rolledBack = rolledBackHandlers(consumer, event.type, takenAt, wasLost)
-  const missed = ownHandlers(facts, rolledBack).filter(
+  const rolledBack = rolledBackHandlers(consumer, event.type, Math.max(event.first, lastChange(handlerRecords)))
+  const found = rolledBack.filter(
     (name) => handlerRecords.length === 0 || (skipped.includes(name) && !renamed.includes(name)),
   )
+  const stored = withoutRecord(stillOwing(consumer, event.type, lostBy), handlerRecords)
+  const missed = ownHandlers(facts, [...found, ...stored])
   if (missed.length === 0) return verdict
   return { ...verdict, status: 'unaccounted', handlers: [...new Set([...handlers, ...missed])].sort() }
 }
@@ -34,7 +42,7 @@ type Sent = {
   readonly source: string
   readonly sent: SentRecord
   readonly reached: readonly Recipient[]
-  readonly wasLostBy: (consumer: Recipient) => boolean
+  readonly lostBy: (consumer: Recipient) => readonly string[] | undefined
 }
 
 /**
@@ -44,13 +52,14 @@ type Sent = {
 export function bypassedConsumers(
   { all, routes }: Recipients,
   image: RowImage,
-  { source, sent, reached, wasLostBy }: Sent,
+  { source, sent, reached, lostBy }: Sent,
 ): readonly Recipient[] {
   const type = textOf(image['type']) ?? ''
   if (image['worker'] !== undefined) return []
 
   return all.filter((consumer) => {
-    if (rolledBackHandlers(consumer, type, sent.at, wasLostBy(consumer)).length === 0) return false
+    const owing = [...rolledBackHandlers(consumer, type, sent.at), ...stillOwing(consumer, type, lostBy(consumer))]
+    if (owing.length === 0) return false
     if ([consumer, ...(consumer.namesakes ?? [])].some((one) => reached.some(({ name }) => name === one.name)))
       return false
     // Without the routes, only a row that went to no bus or topic is sure to have missed the consumer.
