@@ -1,11 +1,10 @@
 import { omitUndefined } from '../../base/members.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
 import { formatTime, pluralize, scanText } from '../../ops/format.ts'
-import { isRefusal } from '../../ops/replay/check-replayable.ts'
 import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
-import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
-import { isKept } from '../../ops/replay/replay-summary.ts'
-import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
+import type { ReplayOptions } from '../../ops/replay/replay.ts'
+import { isKept, type ObservedSummary } from '../../ops/replay/replay-summary.ts'
+import { WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { addYes, type Block, finalReport, notChecked, verbatim } from '../report.ts'
 import { describeNotSent, describePlanned, KEPT, nameOfReason } from './render-replayed.ts'
@@ -29,13 +28,14 @@ type Run = {
 
 /** The final report of `replay`. */
 export function describeReplay(
-  summary: ReplaySummary,
+  summary: ObservedSummary,
   { request, plan, said, hints, notices, continuation, hasMissing, discarded, coverage, target }: Run,
 ): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
   const { dryRun, missing, force } = request
   const isNamed = request.events !== undefined
-  const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
+  const unsaid = summary.warnings.filter(({ text }) => !said.has(text))
+  const isRefused = summary.warnings.some(({ kind }) => kind === 'refusal')
 
   return finalReport({
     verdict:
@@ -50,7 +50,7 @@ export function describeReplay(
     ],
     dangers: [
       notices,
-      ...unsaid.filter(isWithEventsAdvice),
+      ...unsaid.filter(({ kind }) => kind === 'with-events').map(({ text }) => `! ${text}`),
       plan !== undefined &&
         !missing &&
         force &&
@@ -62,7 +62,7 @@ export function describeReplay(
       dryRun && force && repeated && repeatWarning(repeated, hasMissing),
       mayRepeatEvents &&
         `! Ledger rows may have expired for ${pluralize(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
-      ...unsaid,
+      ...unsaid.map(({ text }) => `! ${text}`),
     ],
     warnings: [
       ...hints,
@@ -74,7 +74,7 @@ export function describeReplay(
       notChecked(summary),
       continuation,
     ],
-    next: !summary.warnings?.some(isRefusal) && (plan === undefined ? nextStep(summary, request) : afterPlan(request)),
+    next: !isRefused && (plan === undefined ? nextStep(summary, request) : afterPlan(request)),
   })
 }
 
@@ -115,7 +115,7 @@ function priceOf({ readUnits }: ScanEstimate): string {
   return dollars < 0.01 ? 'less than $0.01' : `$${dollars.toFixed(2)}`
 }
 
-function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
+function verdictOf(summary: ObservedSummary, { dryRun }: ReplayOptions): string {
   const { replayed, notTaken = 0, left, leftBecause = {}, events = [], tooOld = 0, ended } = summary
   if (ended !== undefined) return `The same replay ended at ${formatTime(ended)}.`
 
@@ -130,7 +130,7 @@ function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
   return `${parts.join('; ')}.`
 }
 
-function notesOn({ resumed, notTaken = 0, otherTypes }: ReplaySummary): readonly Block[] {
+function notesOn({ resumed, notTaken = 0, otherTypes }: ObservedSummary): readonly Block[] {
   return [
     resumed &&
       `${pluralize(resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
@@ -141,13 +141,13 @@ function notesOn({ resumed, notTaken = 0, otherTypes }: ReplaySummary): readonly
   ]
 }
 
-function nextStep({ replayed, notTaken = 0, whole, ended }: ReplaySummary, request: ReplayOptions): Block {
+function nextStep({ replayed, notTaken = 0, whole, ended }: ObservedSummary, request: ReplayOptions): Block {
   if (ended !== undefined) return 'Add --again to repeat it: its events then run once more.'
   if (!whole) return `The replay is not complete. Run the command again${exactTimes(request)} to continue.`
   return request.dryRun && replayed > notTaken && addYes()
 }
 
-function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary, { missing }: ReplayOptions): Block {
+function adviseOnLeft({ discarded, leftBecause = {} }: ObservedSummary, { missing }: ReplayOptions): Block {
   return [
     Object.entries(discarded ?? {}).map(
       ([name, events]) => `${name} does not get ${pluralize(events, 'discarded event')}.`,

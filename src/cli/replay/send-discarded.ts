@@ -1,6 +1,7 @@
 import { commandLine } from '../../ops/command-line.ts'
 import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
-import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
+import type { ReplayOptions } from '../../ops/replay/replay.ts'
+import type { ObservedSummary } from '../../ops/replay/replay-summary.ts'
 import { flagsOf } from '../../ops/replay/unfinished.ts'
 import { type Block, commandBlock } from '../report.ts'
 
@@ -14,7 +15,7 @@ const START = 'To send the discarded events, start with this dry run:'
  * a list of ids, where that flag can affect no other event.
  */
 export function adviseOnDiscarded(
-  { discarded = {}, leftBecause = {} }: ReplaySummary,
+  { discarded = {}, leftBecause = {} }: ObservedSummary,
   request: ReplayOptions,
   events: readonly DiscardedEvent[],
 ): Block {

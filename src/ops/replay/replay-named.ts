@@ -1,4 +1,3 @@
-import { omitUndefined } from '../../base/members.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
 import type { EventRef } from '../find/find-event.ts'
@@ -7,13 +6,12 @@ import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { identityOf } from '../store/row-event.ts'
 import { namesOf } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
-import { undefinedIfEmpty } from '../unchecked.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
 import { type ChosenDelivery, chooseNamed } from './choose-named.ts'
 import { beginReplay, endReplay, listReplays, type ReplayRecord } from './dynamo-replay-record.ts'
 import { chooseMissing, type MissingCheck } from './find-missing.ts'
 import { namedWarnings, type PlannedDelivery, rowKeyHash } from './named-warnings.ts'
-import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
+import type { ListedEvent, ObservedSummary, ReplaySummary } from './replay-summary.ts'
 import { readEventList } from './selection/event-list.ts'
 import { checkpointKey, type ReplayOptions } from './selection/replay-options.ts'
 import { fitsReplay } from './selection/select-row.ts'
@@ -21,6 +19,7 @@ import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
 import { withEventsAdvice } from './warnings/follow-ups.ts'
+import { plainWarnings, type ReplayWarning } from './warnings/kinds.ts'
 
 /*
  * A replay of the events that the operator has named in `options.events`:
@@ -49,7 +48,7 @@ type Plan = {
   readonly summary: ReplaySummary
   /** One entry for each event and handler that would be sent. */
   readonly planned: readonly PlannedDelivery[]
-  readonly warnings: readonly string[]
+  readonly warnings: readonly ReplayWarning[]
   /** With `missing`: whether events may be lost that this replay cannot resend. */
   readonly mayBeLost: boolean
 }
@@ -64,7 +63,7 @@ export async function replayNamed(
   system: CheckedSystem,
   options: ReplayOptions,
   target: Target,
-): Promise<ReplaySummary> {
+): Promise<ObservedSummary> {
   const { consumer, unchecked } = target
   const { handlers = [], missing, again, dryRun, signal, by, reason } = options
   // This checks `by` and `reason`, so it comes before the first read.
@@ -72,27 +71,27 @@ export async function replayNamed(
 
   const refs = readEventList(options.events ?? [])
   const locations = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
-  if (signal?.aborted) return ABORTED
+  if (signal?.aborted) return { ...ABORTED, warnings: [] }
   const keys = distinctKeys(locations)
   if (consumer && !missing) await checkNoHeldGroups(system, consumer, options, groupsAmong(keys))
 
   const replay: NamedReplay = { system, options, target, keys, recordName: checkpointKey(options) }
   const plan = await planReplay(replay)
-  const resultOf = (summary: ReplaySummary): ReplaySummary => ({
+  const resultOf = (summary: ReplaySummary): ObservedSummary => ({
     ...withAbsent(summary, refs, locations, handlers),
-    ...omitUndefined({ warnings: undefinedIfEmpty(plan.warnings) }),
+    warnings: plan.warnings,
     ...(plan.mayBeLost && { mayBeLost: true }),
   })
   // Only a dry run has no history entry.
   if (entry === undefined) return resultOf(plan.summary)
 
-  for (const warning of plan.warnings) options.onWarning?.(warning)
+  for (const { text } of plan.warnings) options.onWarning?.(text)
   if (consumer && !missing && !signal?.aborted) options.onCounted?.(plan.summary.repeated ?? 0)
   if (signal?.aborted) return resultOf(ABORTED)
 
   const record = await storeRecord(replay, plan, entry)
   const result = resultOf(await sendRecorded(replay, record))
-  return again && isPartlySent(result) ? { ...result, warnings: [ONLY_THE_REST, ...plan.warnings] } : result
+  return again && isPartlySent(result) ? { ...result, warnings: [{ text: ONLY_THE_REST }, ...plan.warnings] } : result
 }
 
 /** Step 2. It changes nothing. */
@@ -119,11 +118,13 @@ async function planReplay(replay: NamedReplay): Promise<Plan> {
   const doubts = missingCheck?.doubts(observer?.maxGroups)
   const warnings = [
     ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
-    ...(summary.warnings ?? []),
-    ...(doubts?.warnings ?? []),
+    ...plainWarnings(summary.warnings),
+    ...plainWarnings(doubts?.warnings),
   ]
-  if (consumer && summary.whole)
-    warnings.push(...(await namedWarnings(system, consumer, options, { planned, others }, observer?.maxGroups)))
+  if (consumer && summary.whole) {
+    const texts = await namedWarnings(system, consumer, options, { planned, others }, observer?.maxGroups)
+    warnings.push(...plainWarnings(texts))
+  }
   return { summary, planned, warnings, mayBeLost: doubts?.mayBeLost ?? false }
 }
 
@@ -184,7 +185,7 @@ function withoutData({ event, ...chosen }: ChosenDelivery): PlannedDelivery {
 }
 
 /** Whether the replay ran to its end, but sent only some of the events. */
-function isPartlySent({ whole, replayed, events = [] }: ReplaySummary): boolean {
+function isPartlySent({ whole, replayed, events = [] }: ObservedSummary): boolean {
   return whole && replayed > 0 && events.some(({ outcome }) => outcome === 'left')
 }
 

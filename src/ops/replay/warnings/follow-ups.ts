@@ -4,6 +4,7 @@ import { pluralize, shellQuote } from '../../format.ts'
 import type { HandlerRow } from '../../store/read-handlers.ts'
 import { lastManifestWith } from '../../wiring/handler-names.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'
+import type { ReplayWarning } from './kinds.ts'
 
 /*
  * A replay skips follow-up events unless `withEvents` is set, so each choice is wrong for some events. A handler with
@@ -25,8 +26,6 @@ export function declaresEmits(consumer: WiredConsumer, handler: string): boolean
   return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
 }
 
-const DECIDE_NOW = '--with-events. Decide now: a second replay would run the handler again.'
-
 /**
  * Advises `withEvents` for each handler that wrote no follow-up for some of the named events in `planned`. A whole
  * source gets no such advice, because most of its events have theirs.
@@ -34,7 +33,7 @@ const DECIDE_NOW = '--with-events. Decide now: a second replay would run the han
 export function withEventsAdvice(
   consumer: WiredConsumer,
   planned: readonly (HandlerRow & { readonly id: string })[],
-): readonly string[] {
+): readonly ReplayWarning[] {
   const writers = planned.filter(({ own }) => ['written', 'unknown'].includes(followUpStateOf(own)))
   return [...Map.groupBy(planned, ({ name }) => name)].flatMap(([handler, events]) => {
     const silent = events.filter(({ own }) => followUpStateOf(own) === 'none')
@@ -42,12 +41,9 @@ export function withEventsAdvice(
 
     const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
     const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
-    return `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. If it lacks \`eventsAgain\`, a replay writes none either, unless you ${cure} ${DECIDE_NOW}`
+    const text = `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. If it lacks \`eventsAgain\`, a replay writes none either, unless you ${cure} --with-events. Decide now: a second replay would run the handler again.`
+    return { kind: 'with-events', text }
   })
-}
-
-export function isWithEventsAdvice(warning: string): boolean {
-  return warning.endsWith(DECIDE_NOW)
 }
 
 export const WRITTEN_AGAIN =
