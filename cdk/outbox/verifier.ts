@@ -52,12 +52,7 @@ export function createVerifier(
 
   registerVerifier(handler)
   grantParameters(outbox, handler)
-  grantOnTable(table, handler, {
-    actions: ACTIONS.verify,
-    index: OUTBOX_TABLE.index,
-
-    key: ACTIONS.writeKey,
-  })
+  grantOnTable(table, handler, { actions: ACTIONS.verify, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey })
   Grant.addToPrincipal({
     grantee: handler,
     actions: [...ACTIONS.storeResult],

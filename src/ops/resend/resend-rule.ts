@@ -70,7 +70,8 @@ export async function createResendRule(
 
   const isOvertaken: ResendRule['isOvertaken'] = async ({ key, type, handlers }) => {
     const place = placeOf(key)
-    return place !== undefined && runsLate !== undefined && runsLate({ ...place, type }, handlers.filter(keepsOrder))
+    if (place === undefined || runsLate === undefined) return false
+    return runsLate({ ...place, type }, handlers.filter(keepsOrder))
   }
 
   const check: ResendRule['check'] = async (event) => {

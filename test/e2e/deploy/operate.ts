@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SOURCE } from '../../../examples/shop/src/events.ts'
-import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary } from '../../../src/ops/index.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary, VerifyResult } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
 import { whileDisabled } from './mappings.ts'
 import { killRepeatedly, outbox } from './outbox-command.ts'
@@ -32,7 +33,10 @@ export async function dieAHundredTimes(): Promise<void> {
   await deleteShopItem('BLOCKED#bulk')
 }
 
-/** The queue is purged twice. `verify` repairs the first loss, and `replay --missing` the second. */
+/**
+ * The queue is purged three times. `verify` repairs the first loss, and `replay --missing` the second. A later event
+ * overtakes the third, so that needs `--out-of-order`.
+ */
 export async function repairPurgedQueue(shop: string): Promise<void> {
   const repaired = 'MAIL 1, MAIL 1, MAIL 1'
   await purgeMails('lost')
@@ -41,13 +45,24 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
   await purgeMails('purged')
   await follow('docs/operate/lost-events.md#events-that-verify-cannot-follow', shop)
   await expectEffects({ ...mailsAsked(2), lost: repaired, purged: repaired })
+
+  const effects = { ...mailsAsked(2), lost: repaired, purged: repaired, later: 'MAIL 1' }
+  await purgeMails('overtaken', 'overtaken')
+  await requestMails('later', ['later-1'], systemClock, 'overtaken')
+  await expectEffects(effects)
+  await eventually('the repair to keep the overtaken events', async () => {
+    const { planned } = (await outbox<VerifyResult>('verify', '--after-seconds', '0', '--repair')).json
+    assert.equal(planned?.unrepaired?.overtaken, 3)
+  })
+  await follow('docs/operate/lost-events.md#repair-events-out-of-order', shop)
+  await expectEffects({ ...effects, overtaken: repaired })
 }
 
 /** The consumer stands still, and somebody purges its queue with three mails of this order. */
-async function purgeMails(order: string): Promise<void> {
+async function purgeMails(order: string, group?: string): Promise<void> {
   const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
   await whileDisabled(UUID, async () => {
-    await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`])
+    await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`], systemClock, group)
     await eventually('the events to be relayed', async () => {
       const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
       return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)

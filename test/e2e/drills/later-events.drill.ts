@@ -210,24 +210,32 @@ describe('after a purge', () => {
     await incident.run(MINUTE)
 
     const next = await incident.read('operate/lost-events.md#after-a-queue-was-purged')
-    expect((await next('verify', 1)).words).toMatch(/In 2 groups, a repaired event .* See "Later events"/)
+    const balances = (): Record<string, number> =>
+      Object.fromEntries([GUEST, 'stayed', 'refunded'].map((guest) => [guest, hotel.balanceOf(guest)]))
+    expect((await next('verify', 1)).words).toMatch(/add --out-of-order.* See "Later events"/)
+    await next('verify', 1)
+    await incident.run(4 * MINUTE)
+    expect(balances()).toEqual({ [GUEST]: 0, stayed: 100, refunded: 0 })
+
     const repair = async (): Promise<Record<string, number>> => {
-      await next('verify', 1)
+      const outOfOrder = await incident.read('operate/lost-events.md#repair-events-out-of-order')
+      expect((await outOfOrder('verify', 1, 'dry')).words).toMatch(/a repaired event .* See "Later events"/)
+      await outOfOrder('verify')
       await incident.run(4 * MINUTE)
       await next('verify')
-      return Object.fromEntries([GUEST, 'stayed', 'refunded'].map((guest) => [guest, hotel.balanceOf(guest)]))
+      return balances()
     }
     return { incident, canceled, repair }
   }
 
-  it('a discard before the repair leaves each guest with the right balance', async () => {
+  it('a discard before `--out-of-order` leaves each guest with the right balance', async () => {
     const { incident, canceled, repair } = await openPurged()
     expect(await incident.show()).toMatch(new RegExp(`${canceled}.* shop/charge not started.* shop/refund handled`))
     await incident.confirm(`${quoted('discard', { '<ids>': canceled })} --scan`)
     expect(await repair()).toEqual({ [GUEST]: 0, stayed: 100, refunded: 100 })
   })
 
-  it('control: the repair alone charges the guest who has canceled', async () => {
+  it('control: `--out-of-order` alone charges the guest who has canceled', async () => {
     const { repair } = await openPurged()
     expect(await repair()).toEqual({ [GUEST]: 100, stayed: 100, refunded: 100 })
   })

@@ -19,7 +19,7 @@ async function open(handlers: readonly Handler[], runs: string[]) {
     const { words } = await drill.type('verify', 1)
     expect(words).toContain(`: ${ids.length} unaccounted.`)
     for (const id of ids) expect(words).toContain(id)
-    await drill.type('verify --repair --yes', 1)
+    await drill.type('verify --repair --yes')
     await drill.run(20 * MINUTE)
     expect(runs.toSorted()).toEqual(expected.toSorted())
   }
@@ -60,7 +60,7 @@ it('a plain `verify` notices a purge that nobody knows of, and the commands that
   )
   const listed = await drill.type(lastCommand(first), 1)
   for (const key of keys) expect(listed.words).toContain(key)
-  const repaired = await drill.type(`${lastCommand(listed)} --yes`, 1)
+  const repaired = await drill.type(`${lastCommand(listed)} --yes`)
   await drill.run()
   expect(runs.toSorted()).toEqual(['before', ...keys].map((key) => `pay ${key}`))
   expect((await drill.type(lastCommand(repaired))).words).toMatch(/^Every event is accounted for/)
@@ -178,7 +178,7 @@ it.each([
   await drill.send('new')
   await drill.run(MINUTE)
 
-  await drill.type('verify --repair --yes', again.length)
+  await drill.type('verify --repair --yes')
   await drill.run(MINUTE)
   expect(runs).toEqual(['pay old', 'pay new', ...again])
 })

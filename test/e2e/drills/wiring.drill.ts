@@ -90,7 +90,7 @@ it('`replay --missing` tells the operator to run `redrive` again when a redriven
   expect(drill.runs).toEqual(['pay 1'])
 })
 
-it('`replay --missing` warns that a renamed handler would repeat the work done under its old name', async () => {
+it('`replay --missing` keeps the events that a renamed handler has finished under its old name', async () => {
   const drill = await open()
   await drill.order(['1', '2', '3', '4', '5'])
   await drill.run(DAY)
@@ -100,10 +100,10 @@ it('`replay --missing` warns that a renamed handler would repeat the work done u
   await drill.relayPending()
   drill.queue.purge()
   const line = 'replay --missing --source shop --handler shop/charge'
-  expect((await drill.type(`${line} --scan`)).words).toMatch(
-    /shop\/charge may be the new name of shop\/pay.* shop\/pay has already handled 5 of these events/,
+  expect((await drill.type(`${line} --scan`, 1)).words).toMatch(
+    /Kept 5 events.* shop\/pay has already handled 5 events, and may be another name of shop\/charge/,
   )
-  expect((await drill.type(`${line} --from 2h --yes`)).words).not.toContain('new name')
+  expect((await drill.type(`${line} --from 2h --yes`)).words).not.toContain('another name')
   await drill.run(MINUTE)
   expect(drill.runs.slice(5)).toEqual(['charge 6', 'charge 7'])
 })

@@ -118,7 +118,7 @@ export async function readJson(page: string): Promise<readonly unknown[]> {
 }
 
 /** Commands that can run an event twice or drop one. */
-export const HARMFUL = /^(?:npx )?(?:dynamodb-outbox )?(?:discard|forget|replay|verify .*--accept)\b/
+export const HARMFUL = /^(?:npx )?(?:dynamodb-outbox )?(?:discard|forget|replay|verify .*--(?:accept|out-of-order))\b/
 
 /** The pages print such a command as a dry run. This is what their reader types after it, if anything. */
 export function withYes(line: string): readonly string[] {
