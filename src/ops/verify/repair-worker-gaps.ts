@@ -4,6 +4,7 @@ import { formatSequence } from '../../event/event.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { groupText, listGroups, pluralize } from '../format.ts'
 import type { Pace } from '../pace.ts'
+import type { Hazard } from '../resend/resend-rule.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { returnRowToWorker } from '../store/dynamo-row-changes.ts'
@@ -21,11 +22,12 @@ import type { WorkerGap } from './worker-gaps.ts'
  * itself becomes pending again, with all other handlers marked as finished. The first rule that applies decides.
  *
  *   1. None of its skipped handlers is deployed.                                      removed
- *   2. `force` is not set. The version that took it may have done the work itself.    may-repeat
- *   3. A later event of its group runs first, and `outOfOrder` is not set.            overtaken
- *   4. Otherwise.                                                                     sent
+ *   2. An earlier event of its group was kept, and `outOfOrder` is not set.           kept, for the same reason
+ *   3. `force` is not set. The version that took it may have done the work itself.    may-repeat
+ *   4. A later event of its group runs first, and `outOfOrder` is not set.            overtaken
+ *   5. Otherwise.                                                                     sent
  *
- * Rules 2 and 3 do not apply to `replayable` handlers. Only `force` takes up an event that is not reported as lost.
+ * Rules 3 and 4 do not apply to `replayable` handlers. Only `force` takes up an event that is not reported as lost.
  */
 
 type Outcome = 'sent' | UnrepairedReason
@@ -50,6 +52,7 @@ export function createGapRepair(system: CheckedSystem, options: Repair): GapRepa
   const overtakers = new Map<string, Promise<string | undefined>>()
   const mayRepeat = new Map<string, number>()
   const overtakenGroups = new Set<string>()
+  const keptGroups = new Map<string, Hazard>()
   const repaired: CountedLosses[] = []
 
   const isOvertaken = async (gap: WorkerGap, handler: string): Promise<boolean> => {
@@ -59,17 +62,25 @@ export function createGapRepair(system: CheckedSystem, options: Repair): GapRepa
     return ((await overtaker) ?? '') > gap.row.sk
   }
 
+  const keep = ({ row }: WorkerGap, hazard: Hazard): Hazard => {
+    if (!outOfOrder && row.group !== undefined) keptGroups.set(row.pk, hazard)
+    return hazard
+  }
+
   const decide = async (gap: WorkerGap, handlers: readonly string[]): Promise<Outcome> => {
     if (handlers.length === 0) return 'removed'
 
     const runOnce = handlers.filter((name) => !isReplayable(gap, name))
     for (const name of runOnce) mayRepeat.set(name, (mayRepeat.get(name) ?? 0) + 1)
-    if (runOnce.length > 0 && !force) return 'may-repeat'
+
+    const ofEarlierEvent = keptGroups.get(gap.row.pk)
+    if (ofEarlierEvent !== undefined) return ofEarlierEvent
+    if (runOnce.length > 0 && !force) return keep(gap, 'may-repeat')
 
     for (const name of outOfOrder ? [] : runOnce) {
       if (!(await isOvertaken(gap, name))) continue
       overtakenGroups.add(groupText(gap.row))
-      return 'overtaken'
+      return keep(gap, 'overtaken')
     }
     return 'sent'
   }

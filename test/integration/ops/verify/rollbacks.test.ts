@@ -150,6 +150,17 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect(app.doneBy('stock')).toEqual([2, 5, 3, 4])
     })
 
+    it('keeps the missed events behind an overtaken one too', async () => {
+      const app = await rollBack()
+      for (const names of [['pay', 'stock'], ['pay']]) {
+        await app.deploy(...names)
+        await app.order('g', DAY)
+      }
+      await app.deploy('pay', 'stock')
+      await app.order('other')
+      expect(await app.verify({ ...REPAIR, force: true })).toMatchObject({ repaired: 0, unrepaired: { overtaken: 3 } })
+    })
+
     it('goes on awaiting the handler through a new version that still lacks it', async () => {
       const app = openDeployments(kind)
       for (const names of [['pay'], ['pay', 'stock', 'mail'], ['pay'], ['pay', 'mail']]) {
