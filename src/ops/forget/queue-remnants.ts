@@ -7,6 +7,7 @@ import type { FoundEvent } from '../find/find-event.ts'
 import { pluralize } from '../format.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import {
+  COUNT_LAG_MS,
   LONGEST_RETENTION_MS,
   type QueueTimes,
   queueName,
@@ -25,7 +26,7 @@ import {
   wasNotMeantFor,
   wentElsewhere,
 } from './deliveries.ts'
-import { COUNT_LAG_MS, LONGEST_DELAY_MS, type Remnant } from './remnants.ts'
+import { LONGEST_DELAY_MS, type Remnant } from './remnants.ts'
 
 /*
  * Can an erased event's message still be in a consumer's queue? SQS cannot search for a message or delete it by id, so

@@ -36,11 +36,6 @@ export type Remnant = {
   readonly until?: number
 }
 
-/**
- * SQS message counts can lag by a minute or more. A count of 0 therefore does not rule out messages sent within this
- * window.
- */
-export const COUNT_LAG_MS = 120_000
 /** The maximum of a queue's `DelaySeconds`. */
 export const LONGEST_DELAY_MS = 900_000
 

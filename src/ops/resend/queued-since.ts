@@ -1,6 +1,6 @@
 import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
-import { readDepthWithDelayed } from '../store/sqs-queues.ts'
+import { COUNT_LAG_MS, readDepthWithDelayed } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
@@ -8,7 +8,7 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
  * SQS cannot look up a message, so a lost event and a queued one look the same in the ledger. But an event cannot be
  * queued if it was sent before the queue's oldest message. The first rule that applies decides what may be queued.
  *
- *   1. The queue is empty.                                   only what is sent from now on
+ *   1. The queue seems empty.                                what was sent too recently to be counted
  *   2. The age of its oldest message is known.               what is that young, plus five minutes
  *   3. Reading that age has failed.                          everything
  *   4. Otherwise, as on an emulator.                         the last five minutes plus any pauses, and what a
@@ -34,7 +34,9 @@ export async function readQueueContents(system: CheckedSystem, consumer: WiredCo
   const { queueUrl, ledger } = consumer
   const now = system.clock.now()
   const { visible, inFlight, delayed, unread } = await readDepthWithDelayed(system.sqs, queueUrl)
-  if (visible + inFlight + delayed === 0 && unread === undefined) return onlyAfter(now)
+  // Only an emulator has an `http:` URL, and its counts are exact.
+  const countLagMs = queueUrl.startsWith('http:') ? 0 : COUNT_LAG_MS
+  if (visible + inFlight + delayed === 0 && unread === undefined) return onlyAfter(now - countLagMs)
 
   const ageMs = await system.readOldestMessage?.(queueUrl).catch(() => 'unread' as const)
   if (ageMs === 'unread') return EVERYTHING

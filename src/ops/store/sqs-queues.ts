@@ -116,6 +116,12 @@ export async function releaseInDlq(
   }
 }
 
+/**
+ * SQS message counts can lag by a minute or more. A count of 0 therefore does not rule out messages sent within this
+ * window.
+ */
+export const COUNT_LAG_MS = 120_000
+
 /** The number of messages in a queue, as SQS counts them approximately. */
 export type QueueDepth = {
   readonly queueUrl: string

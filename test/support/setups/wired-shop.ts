@@ -52,6 +52,8 @@ type Options = Deployment & {
   /** Without it, each random number is 0.5. */
   readonly seed?: number
   readonly fakeDynamo?: FakeDynamoOptions
+  /** The start of the queues' URLs. */
+  readonly sqsEndpoint?: string
 }
 
 /** One run of a handler. */
@@ -85,6 +87,7 @@ export function openWiredShop({
   canExit = false,
   seed,
   fakeDynamo,
+  sqsEndpoint = 'http://sqs.invalid',
   ...firstDeployment
 }: Options = {}) {
   const time = skippingClock({ ...createManualClock(), ...(seed !== undefined && { random: seededRandom(seed) }) })
@@ -93,7 +96,7 @@ export function openWiredShop({
   // A long sleep with a signal is a time limit, and must not make the time pass.
   const clock: Clock = { ...time, sleep: (ms, signal) => (signal && ms > 1000 ? time : skipping).sleep(ms, signal) }
   const fake = createFakeDynamo({ clock, ...fakeDynamo })
-  const service = createSqsService({ clock: skipping, endpoint: 'http://sqs.invalid', refuseRequest: () => undefined })
+  const service = createSqsService({ clock: skipping, endpoint: sqsEndpoint, refuseRequest: () => undefined })
   const [dynamo, sqs] = [fastClient(fake), fastSqs(service)]
   const [consumer, operator, relay] = [createWire(), createWire(), createWire()]
   const { outboxTable } = fake

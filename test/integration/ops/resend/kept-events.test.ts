@@ -217,6 +217,17 @@ describe('a later event that no handler has begun', () => {
     expect(await replay(system, MISSING)).toMatchObject({ replayed: sent })
   })
 
+  it.each([
+    ['may be queued on AWS if it is a minute old, although SQS counts no message', MINUTE, 0],
+    ['is lost if it is three minutes old, and SQS counts no message', 3 * MINUTE, 2],
+  ])('%s', async (_, ageMs, sent) => {
+    const shop = await openShop({ sqsEndpoint: 'https://sqs.invalid' })
+    await lose(shop, 'a/1', 'a/2')
+    shop.skip(ageMs)
+    expect(await verify(shop.system, { ...REPAIRING, dryRun: true })).toMatchObject({ planned: { repaired: sent } })
+    expect(await replay(shop.system, MISSING)).toMatchObject({ replayed: sent })
+  })
+
   it('stops a long replay of its group if it arrives meanwhile', async () => {
     const shop = await openShop()
     await lose(shop, ...upTo(6).map((n) => `a/${n}`))
