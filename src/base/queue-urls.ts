@@ -24,6 +24,10 @@ export function checkQueuePair({
     throw invalidSetting('deadLetterQueueUrl', 'must be of the same kind as the queue: both FIFO, or both standard')
 }
 
+export function queueNameInArn(queueArn: string): string {
+  return queueArn.slice(queueArn.lastIndexOf(':') + 1)
+}
+
 /** The name of a FIFO queue ends in `.fifo`. */
 export function isFifo(queueUrl: string): boolean {
   return queueUrl.endsWith('.fifo')

@@ -1,3 +1,4 @@
+import { queueNameInArn } from '../base/queue-urls.ts'
 import { isLocal } from '../deployment/settings.ts'
 import { versionOf } from '../handler/define/manifest.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
@@ -26,5 +27,6 @@ export function versionsOfQueue(
   // Another name on the same queue is normally a renamed consumer. But one function may pass each batch to two
   // consumers, and custom pollers may give two queues the same ARN. Those must not skip each other's events.
   const place = isMapped && firstReader === registry.name ? queueArn : `${registry.name} ${queueArn}`
-  return ledger.watchVersions({ place, own: versionOf(registry), isLocal: isFromTest || isLocal() })
+  const queue = queueNameInArn(queueArn)
+  return ledger.watchVersions({ place, queue, own: versionOf(registry), isLocal: isFromTest || isLocal() })
 }

@@ -2,7 +2,17 @@ import { sourceQualifiedId } from '../event/event.ts'
 import { MAX_COUNT } from '../event/hashed-id.ts'
 import { type Claim, CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
 import { eventNamesOf, isExpired, type LedgerRow } from '../ledger/format/ledger-row.ts'
-import { cursorOf, hasLetter, isClaimed, isDone, isGivenUp, stateOf, wasHandled } from '../ledger/format/state.ts'
+import {
+  cursorOf,
+  firstQueueOf,
+  hasLetter,
+  isClaimed,
+  isDone,
+  isGivenUp,
+  stateOf,
+  wasHandled,
+} from '../ledger/format/state.ts'
+import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
 import { rivalsByVersion } from '../ledger/manifests/version-list.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { retryAfterOutage, retryUntilDeadline } from './result/ledger-writes.ts'
@@ -13,7 +23,7 @@ import { readInTime } from './timeout/request-limit.ts'
  * May a handler run an event that it may have had under another name? A *rival* has taken the event's type in another
  * version, and never beside this handler. The first rule that applies decides. Only rules 4 to 7 need a request.
  *
- *   1. A command has addressed the event to this name, as a replay does.          run
+ *   1. A command has addressed it to this name, or it came via another queue.     run
  *   2. No rival has run since the event was written.                              run
  *   3. This version is so new that the rivals' processes may not know of it.      wait
  *   4. No rival has begun the event.                                              run
@@ -43,7 +53,8 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
   const list = await readInTime(clock, task, versions.list())
   if ('status' in list) return list
   const handler = { name: claim.name, type: event.type, time: earliestRun(task) }
-  const byVersion = isAddressed(task, claim) ? [] : rivalsByVersion(list, versions.own, handler)
+  const isOwed = isAddressed(task, claim) || cameThroughOtherQueue(claim, versions)
+  const byVersion = isOwed ? [] : rivalsByVersion(list, versions.own, handler)
   if (byVersion.length === 0) return RUN
 
   const knownAt = await readInTime(clock, task, versions.knownAt())
@@ -68,6 +79,14 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
 /** Rule 1. A row has no `version` if its first message named this handler, as that of `redrive --as` does. */
 function isAddressed({ job }: Task, claim: Claim): boolean {
   return job.isReplayed === true || (job.kind === 'run' && (claim.row ?? job).version === undefined)
+}
+
+/**
+ * Rule 1, for a dead or parked event of a handler that has moved to a namesake. The handlers of this queue have then got
+ * their own delivery of it, so skipping it for them would lose it.
+ */
+function cameThroughOtherQueue({ row }: Claim, { queue }: VersionWatch): boolean {
+  return (firstQueueOf(row) ?? queue) !== queue
 }
 
 /**

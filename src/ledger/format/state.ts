@@ -211,6 +211,11 @@ export function isKeptForever(row: LedgerRow): boolean {
   return row.expires === NEVER_EXPIRES
 }
 
+/** The name of the queue through which a stored message first came. Undefined if no message is stored. */
+export function firstQueueOf(row: LedgerRow | undefined): string | undefined {
+  return hasLetter(row) ? (row?.firstQueue ?? row?.queue) : undefined
+}
+
 /** Whether the ledger has stored the event's SQS message. */
 export function hasLetter(row: LedgerRow | undefined): boolean {
   return row?.letter !== undefined

@@ -27,6 +27,7 @@ import {
 /** What one process knows about the versions of its consumer or worker. */
 export type VersionWatch = {
   readonly own: Version
+  readonly queue: WatchOptions['queue']
   /**
    * Returns the list as it was last read with the pauses, and starts this version's takeover if that is due. The list
    * is empty if IAM denies reading it.
@@ -47,6 +48,8 @@ export type VersionWatch = {
 type WatchOptions = {
   /** Names the queue or the source. */
   readonly place: string
+  /** The name of the queue. A worker has none. */
+  readonly queue?: string | undefined
   readonly own: Version
   /** Set in tests and under `dev`, which must not wait. */
   readonly isLocal: boolean
@@ -76,7 +79,8 @@ export function createVersionWatches(table: LedgerTable, readAlong: ReadAlong): 
   }
 }
 
-function createWatch(table: LedgerTable, readAlong: ReadAlong, { place, own, isLocal }: WatchOptions): VersionWatch {
+function createWatch(table: LedgerTable, readAlong: ReadAlong, options: WatchOptions): VersionWatch {
+  const { place, queue, own, isLocal } = options
   const { client, tableName, clock } = table
   const key = manifestKey(`versions ${sha256(place).slice(0, 32)}`)
   const along = readAlong(key)
@@ -148,6 +152,7 @@ function createWatch(table: LedgerTable, readAlong: ReadAlong, { place, own, isL
 
   return {
     own,
+    queue,
     list: async () => {
       const item = along()
       if (item === 'denied') return []

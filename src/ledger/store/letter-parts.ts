@@ -1,7 +1,9 @@
+import { queueNameInArn } from '../../base/queue-urls.ts'
 import { type Item, ledgerRowKey, partKey, tombstoneKey } from '../format/items.ts'
 import { type LedgerKey, type LedgerRow, NEVER_EXPIRES, storedLetterMark, WITHDRAWN } from '../format/ledger-row.ts'
 import { type Letter, packLetter, parseReference } from '../format/letter.ts'
 import { letterSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
+import { firstQueueOf } from '../format/state.ts'
 import { type ItemChange, KEEP_SECONDS, toSeconds } from './dynamo-transactions.ts'
 
 /*
@@ -77,8 +79,9 @@ export function toMessageStored(
     letter: parts.length,
     event: set['event'] ?? row?.event,
     since: set['since'] ?? row?.since ?? now,
-    queue: letter.queueArn.split(':').at(-1),
+    queue: queueNameInArn(letter.queueArn),
   }
+  const firstQueue = firstQueueOf(row) === listed.queue ? undefined : firstQueueOf(row)
   const first = { ...listed, due: undefined, ...openKeys('dead', letterSortKey(place)) }
 
   return [
@@ -86,6 +89,7 @@ export function toMessageStored(
       keep: retentionSecondsOf(row),
       ...set,
       ...listed,
+      firstQueue,
       ...(parseReference(parts[0]) && { letter: storedLetterMark({ sharesBody: true }) }),
       ...openKeys('dead', place),
       expires: NEVER_EXPIRES,
@@ -108,7 +112,7 @@ export function toMessageDeleted(
   now: number,
   set: Item = {},
 ): readonly [ItemChange, ...ItemChange[]] {
-  const gone = { ...unsetAttributes('letter', 'queue', ...OPEN_KEYS), ...OUTSIDE_HOLD }
+  const gone = { ...unsetAttributes('letter', 'queue', 'firstQueue', ...OPEN_KEYS), ...OUTSIDE_HOLD }
   const { keepUntil = 0 } = found.row ?? {}
   const keep = retentionSecondsOf(found.row)
   const kept =

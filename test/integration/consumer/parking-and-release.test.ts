@@ -78,8 +78,8 @@ describe('the cost of a hold', () => {
 
   describe('whose head waits for a namesake', () => {
     /** `ship` has a dead letter and stays. `mail` moves to the second queue. */
-    async function openSplit() {
-      const shop = openWiredShop({ consumers: ['c', 'd'], names: ['ship', 'mail'] })
+    async function openSplit(dead = 'ship 1', handler = {}) {
+      const shop = openWiredShop({ consumers: ['c', 'd'], names: ['ship', 'mail'], handler })
       const ledger = createLedger({
         client: shop.consumer.tap(shop.direct.dynamo),
         tableName: shop.ledgerTable,
@@ -92,7 +92,7 @@ describe('the cost of a hold', () => {
         shop.deploy({ names: first, each: { d: { name: 'c', ledger, handlers } } })
       }
       deploy(['ship', 'mail'], ['other'])
-      shop.failOnly('ship 1')
+      shop.failOnly(dead)
       const [id] = await shop.order([1, 2], 'g')
       deploy(['ship'], ['mail'])
       const consumers = shop.system.consumers.map((one, n) => ({
@@ -101,7 +101,8 @@ describe('the cost of a hold', () => {
         handlers: [n === 0 ? 'c/ship' : 'c/mail'],
       }))
       const doneBy = (name: string): string[] => shop.done.filter((run) => run.startsWith(name))
-      return { shop, doneBy, release: () => redrive({ ...shop.system, consumers }, { ...ANN, select: { ids: [id] } }) }
+      const options = { ...ANN, select: { ids: [id] }, outOfOrder: dead !== 'ship 1' }
+      return { shop, doneBy, release: () => redrive({ ...shop.system, consumers }, options) }
     }
 
     it('is the same for each new event', async () => {
@@ -119,6 +120,17 @@ describe('the cost of a hold', () => {
       await release()
       await expectNothingLeft(shop)
       expect(doneBy('ship')).toEqual(runsOf(['ship'], 1, 42))
+    })
+
+    it.each([
+      [{}, ['mail 1', 'mail 2']],
+      [{ onDeadLetter: 'continue' }, ['mail 2', 'mail 1']],
+    ])('skips no event of the moved handler that a replaced one has finished there, with %j', async (handler, runs) => {
+      const { shop, doneBy, release } = await openSplit('mail 1', handler)
+      shop.fix()
+      await release()
+      await expectNothingLeft(shop)
+      expect([doneBy('other'), doneBy('mail')]).toEqual([['other 1', 'other 2'], runs])
     })
   })
 })
