@@ -1,11 +1,10 @@
-import { isRefusedReplay } from '../handler/commit/skipped-events.ts'
 import { isRedrive, type Job, planJob } from '../handler/task/jobs.ts'
 import type { Bookmark } from '../ledger/dead-letters/bookmarks.ts'
 import type { PlaceInHold } from '../ledger/dead-letters/find-hold.ts'
 import type { HoldReader } from '../ledger/dead-letters/hold-reader.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import type { Letter } from '../ledger/format/letter.ts'
-import { isDead } from '../ledger/format/state.ts'
+import { isDead, isRefusedReplay } from '../ledger/format/state.ts'
 import { type HeldSlot, isUnfinished, type Slot } from '../ledger/store/hold-pages.ts'
 import { type Message, readMessage } from './message.ts'
 import type { ConsumerDependencies } from './run-job.ts'
@@ -124,8 +123,7 @@ function decideStep(slot: Slot, { skipped, blocker }: WalkState, inFlight: Messa
   if (hasNoHandler && (parked.message.queueArn !== inFlight.queueArn || skipped.has(row.name)))
     return { status: 'skip', slot }
   // Rule 4.
-  if (isDead(row) && (parked.job.onDeadLetter === 'continue' || isRefusedReplay(row.failure)))
-    return { status: 'pass', slot }
+  if (isDead(row) && (parked.job.onDeadLetter === 'continue' || isRefusedReplay(row))) return { status: 'pass', slot }
   // Rule 5.
   if (isDead(row)) return { status: 'block', slot }
   // Rule 6.

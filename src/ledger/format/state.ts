@@ -230,6 +230,11 @@ export function isDeclined(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' && row?.declinedBy === row?.token
 }
 
+/** Whether the event was given up because `ctx.commit` has refused its replay. Such a dead letter holds no group. */
+export function isRefusedReplay(row: LedgerRow): boolean {
+  return row.refusedIn === row.round
+}
+
 /** Whether the handler has ever finished this event, including before a redrive or replay. */
 export function wasHandled(row: LedgerRow | undefined): boolean {
   return row?.finished === true || (stateOf(row) === 'handled' && !isDeclined(row))

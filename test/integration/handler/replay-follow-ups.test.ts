@@ -203,6 +203,18 @@ describe('a replayed commit with items, and with an event that no earlier run ha
     expect([await shop.listed(), shop.done.at(-1)]).toEqual([['1 dead', '2 dead'], 'pay 3'])
   })
 
+  it('holds its group if its redrive fails for another reason, even with the same words', async () => {
+    const shop = openShop()
+    await shop.order([1], 'g')
+    shop.handle = markPaid({ events: [RECEIPT] })
+    await replayAll(shop)
+    const [words] = await reasons(shop)
+    shop.handle = ({ event }) => event.key === '1' && Promise.reject(new Error(words))
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.order([2], 'g')
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+  })
+
   it('leaves no held group for `status` to report, even if no event follows', async () => {
     const shop = openShop()
     await shop.order([1], 'g')
