@@ -80,7 +80,7 @@ function healthyRate(setup: Setup): Promise<number> {
 
 async function rates(setup: Setup): Promise<Record<'healthy' | 'parked' | 'released', number>> {
   let isBroken = true
-  const held = await simulate({ ...setup, isBroken: () => isBroken }, async (system) => {
+  const held = await simulate({ ...setup, mayKeep: true, isBroken: () => isBroken }, async (system) => {
     const begun = await startOnBacklog(system)
     const parkedAt = await untilQueueIsEmpty(system)
     isBroken = false
@@ -95,7 +95,7 @@ async function rates(setup: Setup): Promise<Record<'healthy' | 'parked' | 'relea
 /** Returns the seconds from the redrive until an event waits less than a second, or until the backlog is gone. */
 function catchUp(setup: Setup, rate: number): Promise<number> {
   let isBroken = true
-  return simulate({ ...setup, isBroken: () => isBroken }, async (system) => {
+  return simulate({ ...setup, mayKeep: true, isBroken: () => isBroken }, async (system) => {
     const write = system.writer()
     system.start('relay', 'consumer')
     const writing = (async (): Promise<void> => {
