@@ -40,7 +40,10 @@ export type IndexPage = {
  * If a shard has more than one page, a second query reads its last entries. The GSI is sorted by time, so that finds
  * the rows of a producer whose clock was far ahead.
  */
-export async function queryShards(run: DispatchRun, cursors: readonly ShardCursor[]): Promise<IndexPage> {
+export async function queryShards(
+  run: DispatchRun,
+  cursors: readonly ShardCursor[],
+): Promise<IndexPage & { readonly byCursor: readonly IndexPage[] }> {
   const reasons = new Set<string>()
   const looks = await Promise.all(cursors.map((cursor) => queryShard(run, cursor, reasons)))
 
@@ -48,6 +51,7 @@ export async function queryShards(run: DispatchRun, cursors: readonly ShardCurso
   if (unread > 0) run.logger.error('the index could not be read', { shards: unread, reasons: [...reasons] })
 
   return {
+    byCursor: looks,
     entries: looks.flatMap(({ entries }) => entries),
     next: looks.flatMap(({ next }) => next),
     unread,

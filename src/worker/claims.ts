@@ -18,6 +18,7 @@ import { reportUnavailable } from '../handler/result/ledger-writes.ts'
 import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import { createBacklogs } from './backlogs.ts'
 import { decideWait } from './decide.ts'
 import { deadLetterResult } from './handle-row.ts'
 import { takeSourceAsClaimer } from './owner.ts'
@@ -106,6 +107,8 @@ export type Claimer = {
 const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table' }
 const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
+/** A visit begins one row before the last claimed one, and claims at most one row of a group. */
+const FIRST_ROWS = 3
 /** The errors that waiting cannot cure: a missing table or index, a denial, or wrong credentials. */
 const PERMANENT =
   /^(?:ResourceNotFound|Validation|AccessDenied|UnrecognizedClient|InvalidSignature|IncompleteSignature|MissingAuthenticationToken)/
@@ -148,6 +151,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
   /** The suspect that this claimer has reserved, and has yet to claim. */
   let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
   let isNameChecked = false
+  const backlogs = createBacklogs(clock)
   /** Set by the first `claim`, because the ledger's table may be unknown until then. */
   let versions: VersionWatch | undefined
 
@@ -216,17 +220,35 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       if (!needsMore()) return
     }
 
-    const { work, isComplete, failure } = await poller.poll(run, isStuck(stalls.takeCounts()))
+    const passed = backlogs.entries()
+    const { work, isComplete, failure } = await poller.poll(run, isStuck(stalls.takeCounts()), backlogs)
     if (failure !== undefined) throw failure.error
     yield* work
-    if (isComplete || !needsMore()) return
+    // The one entry of a passed group may have been outdated. Such a group is tried again, with its current entries.
+    const doubtful = passed.filter((entry) => !backlogs.has(entry))
+    if ((isComplete && doubtful.length === 0) || !needsMore()) return
 
     const tried = new Set(work.map(([key]) => workName(key)))
+    for (const entry of doubtful) tried.delete(workName(entry))
     for await (const next of poller.scanAll(run)) {
       if (!tried.has(workName(next[0]))) yield next
       if (!needsMore()) return
       tried.add(workName(next[0]))
     }
+  }
+
+  const visit = async (run: DispatchRun, work: WorkUnit, search: Search): Promise<void> => {
+    let waiting: PendingRow | undefined
+    const handle = async (row: PendingRow): Promise<RowResult> => {
+      const result = await claimRow(row, search)
+      waiting = result.status === 'waits' ? row : undefined
+      return result
+    }
+    // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
+    const isWanted = (): boolean => search.found.length > 0
+
+    await table.beginVisit(run, work, { handle, isWanted, firstRows: FIRST_ROWS }).handled
+    backlogs.noteVisit(work[0], waiting)
   }
 
   const hand = (run: DispatchRun, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
@@ -308,15 +330,12 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       if (isFull() || ledger.pauses.until(name) > 0) return []
 
       const search = { found, isBlocked: false }
-      const handle = (row: PendingRow): Promise<RowResult> => claimRow(row, search)
-      // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
-      const isWanted = (): boolean => found.length > 0
       const run = await table.begin(isFull)
       try {
         for await (const work of findWork(run, search)) {
           await run.marker.caughtUp()
           if (isFull()) break
-          await table.beginVisit(run, work, { handle, isWanted }).handled
+          await visit(run, work, search)
         }
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,

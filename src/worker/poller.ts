@@ -4,6 +4,7 @@ import type { DispatchRun } from '../dispatch/run.ts'
 import { ENTRIES_PER_QUERY, queryShards, type ShardCursor } from '../dispatch/sweep-index.ts'
 import type { IndexEntry, IndexRange } from '../table/queries.ts'
 import { isDueAt, keyText, workerShards } from '../table/row.ts'
+import type { Backlogs } from './backlogs.ts'
 import type { Schedule } from './schedule.ts'
 import { firstRowOf, type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
@@ -12,7 +13,7 @@ import { firstRowOf, type StallTracker, type WorkUnit, workName } from './stalls
  * back. A poll takes its entries from three places:
  *
  *   1. The next page of each shard. After its last page, a shard starts over. So a row that one poll leaves out is read
- *      again later, and the other two places only find it sooner.
+ *      again later, and the other two places only find it sooner. A claimer leaves out some backlogs (`backlogs.ts`).
  *   2. The entries that the schedule has kept.
  *   3. Reading ahead in each *long* shard, which is one with further pages: its newest entries, and then the pages
  *      after `seenUpTo`. This happens only if the first two places have little ready work, or most work has stalled.
@@ -54,7 +55,7 @@ export type Poller = {
    * `isMostlyStalled` means that the backlog consists mostly of work that cannot be finished now, so that a random pick
    * would rarely find other work. The newest work is then preferred. Never rejects.
    */
-  readonly poll: (run: DispatchRun, isMostlyStalled: boolean) => Promise<Poll>
+  readonly poll: (run: DispatchRun, isMostlyStalled: boolean, backlogs?: Backlogs) => Promise<Poll>
   /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
   readonly scanAll: (run: DispatchRun) => AsyncGenerator<WorkUnit>
 }
@@ -68,7 +69,8 @@ type PollerOptions = {
 
 export function createPoller({ source, clock, stalls, schedule }: PollerOptions): Poller {
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
-  let cursors = shards
+  /** The next page of each shard that is in the middle of a round. */
+  let cursors: readonly ShardCursor[] = []
   /** For each long shard, the entry up to which this process has read ahead. */
   const seenUpTo = new Map<string, IndexEntry>()
 
@@ -86,11 +88,19 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
    * Adds to `entries`, and moves `seenUpTo` forward. Returns false once there is enough work or nothing more to read,
    * and true if it runs out of pages or time before that.
    */
-  const readAhead = async (run: DispatchRun, shard: string, entries: IndexEntry[]): Promise<boolean> => {
+  const readAhead = async (
+    run: DispatchRun,
+    shard: string,
+    entries: IndexEntry[],
+    backlogs?: Backlogs,
+  ): Promise<boolean> => {
     const read = (range: Omit<IndexRange, 'shard'>) =>
       run.callStore((store, signal) => store.readIndex({ shard, ...range }, signal))
     const newest = await read({ limit: NEWEST_ENTRIES, until: clock.now(), descending: true })
     entries.push(...firstOfEach(newest.entries))
+
+    const passed = backlogs?.startOf(shard).after
+    if (passed !== undefined && passed.due > (seenUpTo.get(shard)?.due ?? 0)) seenUpTo.set(shard, passed)
 
     // An entry counts as seen only once no earlier one can still appear.
     const until = clock.now() - LAG_MS
@@ -101,6 +111,7 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       if (pages === PAGES_AHEAD || run.over()) return true
 
       const page = await read({ limit: ENTRIES_PER_QUERY, until, ...(after && { after }) })
+      backlogs?.pass({ shard, ...(after && { after }) }, page.entries, until)
       // No poll reads these entries again soon, and their work may be busy, or may not fit into this poll.
       for (const entry of firstOfEach(page.entries)) schedule.keep(entry)
       entries.push(...firstOfEach(page.entries))
@@ -124,25 +135,33 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
   }
 
   return {
-    poll: async (run, isMostlyStalled) => {
-      const isFromStart = cursors.every(({ after }) => after === undefined)
-      const page = await queryShards(run, cursors)
+    poll: async (run, isMostlyStalled, backlogs) => {
+      const isFromStart = cursors.length === 0
+      const asked = shards.map(
+        (first) => cursors.find(({ shard }) => shard === first.shard) ?? backlogs?.startOf(first.shard) ?? first,
+      )
+      const passed = backlogs?.entries() ?? []
+      const until = clock.now() - LAG_MS
+      const page = await queryShards(run, asked)
+      for (const [n, cursor] of asked.entries()) backlogs?.pass(cursor, page.byCursor[n]?.entries ?? [], until)
       // The kept entries go first, because the GSI does not show a `due` that was not written.
-      const entries = [...schedule.keptEntries(), ...page.entries]
+      const entries = [...schedule.keptEntries(), ...passed, ...page.entries]
 
       const readsAhead = page.next.length > 0 && (isMostlyStalled || readyWork(entries).length < MAX_WORK)
       const limit = readsAhead ? REREAD_ENTRIES : ENTRIES_PER_QUERY
-      cursors = shards.map((first) => {
-        const next = page.next.find(({ shard }) => shard === first.shard)
-        return next === undefined ? first : { ...next, limit }
-      })
+      const whollyPassed = page.next.filter(({ shard, after }) => backlogs?.startOf(shard).after === after)
+      cursors = page.next.map((next) => ({ ...next, limit }))
 
       const warn = (error: unknown): boolean => {
         run.logger.warn('events could not be read', { reason: dynamoReason(error) })
         return false
       }
       const long = readsAhead ? page.next : []
-      const gaps = await Promise.all(long.map(({ shard }) => readAhead(run, shard, entries).catch(warn)))
+      const gaps = await Promise.all(long.map(({ shard }) => readAhead(run, shard, entries, backlogs).catch(warn)))
+      // Reading ahead may have passed the next pages too.
+      cursors = cursors.map((next) =>
+        whollyPassed.some(({ shard }) => shard === next.shard) ? { ...next, ...backlogs?.startOf(next.shard) } : next,
+      )
 
       const work = isMostlyStalled ? newestFirst(readyWork(entries)) : readyWork(entries)
       return {

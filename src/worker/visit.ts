@@ -52,6 +52,8 @@ type Visitor = {
   readonly isWanted: () => boolean
   /** The result of `readUngrouped`, if the row was read together with others. */
   readonly rows?: Rows | undefined
+  /** How many rows of a group to read at first. Default: a whole chunk. */
+  readonly firstRows?: number
 }
 
 /** One try at a unit of work. */
@@ -93,7 +95,7 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
    *   marked.
    * - `earlier`: this row is redriven, and an earlier one is still pending. The visit starts over there, but only once.
    */
-  const visitGroup = async (run: DispatchRun, work: WorkUnit, { handle, isWanted }: Visitor) => {
+  const visitGroup = async (run: DispatchRun, work: WorkUnit, { handle, isWanted, firstRows }: Visitor) => {
     const [{ pk }] = work
     const begun = run.clock.now()
     let events = 0
@@ -128,7 +130,7 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
 
     const slice = { ...sendingTo(run, handleInSlice), onHeld, over: () => isOver || run.over() }
     const relayFrom = async (starts: readonly number[]): Promise<void> => {
-      await relayGroup(slice, { pk, sequences: starts, reach: 'whole' })
+      await relayGroup(slice, { pk, sequences: starts, reach: 'whole', firstRows })
       while (restartAt !== undefined) {
         await run.marker.flush()
         if (run.marker.failed(restartAt)) return

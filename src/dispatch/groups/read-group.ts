@@ -53,16 +53,24 @@ export type GroupRows = {
   readonly below?: number
 }
 
-/** A group's partition key, and the highest sequence number that may be sent. */
-export type GroupLimit = { readonly pk: string; readonly last: number }
+/**
+ * A group's partition key, and the highest sequence number that may be sent. `firstRows` limits the first read, for a
+ * caller that will probably stop at the first pending row.
+ */
+export type GroupLimit = { readonly pk: string; readonly last: number; readonly firstRows?: number | undefined }
 
 /**
  * Reads a group's rows in ascending order, starting at the sort key `from`. Returns only as many rows as fit in
  * `CHUNK_LENGTH`, but always allows one. The caller can read the remaining rows later, starting at `next`.
  */
-export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
+export async function readUpward(
+  run: DispatchRun,
+  { pk, last }: GroupLimit,
+  from: string,
+  maxRows = CHUNK_ROWS,
+): Promise<GroupRows> {
   const wanted = last - Number.parseInt(from, 10) + 1
-  const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(CHUNK_ROWS, wanted) : CHUNK_ROWS })
+  const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(maxRows, wanted) : maxRows })
 
   let length = 0
   for (const [index, parsed] of rows.parsedRows.entries()) {
@@ -81,7 +89,7 @@ export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, fro
  */
 export async function readAround(run: DispatchRun, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
-    const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)))
+    const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)), group.firstRows)
     const isThere = rows.next !== undefined || rows.parsedRows.some((parsed) => parsed.sequence >= sequence)
     if (isThere || reads > TORN_READ_RETRIES) return rows
     await run.clock.sleep(jitter(reads, run.clock.random))

@@ -46,6 +46,7 @@ type GroupWork = {
    */
   readonly start?: GroupRows | undefined
   readonly reach: Reach
+  readonly firstRows?: number | undefined
   /** Whether to leave the group alone if another process seems to be sending it. */
   readonly stopsIfBeingSent?: boolean
 }
