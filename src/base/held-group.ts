@@ -1,6 +1,4 @@
-import { HANDLER_NAME_PATTERN } from './handler-names.ts'
 import { omitUndefined } from './members.ts'
-import { HANDLER_SEPARATOR } from './stored-texts.ts'
 import { groupText, pluralize, shellQuote } from './words.ts'
 
 /*
@@ -59,13 +57,11 @@ export function summarizeHold({ head, members }: ListedHold<{ readonly item: Ite
   return { id, handler, since, parked: countParked(parked), handlers, ...omitUndefined({ state, source, group }) }
 }
 
-type HoldingRow = Pick<HeldGroup, 'id' | 'source' | 'group'> & { readonly failure?: string; readonly created?: number }
+type HoldingRow = Pick<HeldGroup, 'id' | 'source' | 'group'> & { readonly created?: number }
 
-/** Summarizes the hold of a worker's dead row, behind which `parked` rows wait. */
-export function summarizeWorkerHold(row: HoldingRow, parked: number): HeldGroup {
-  const { id, source, group, failure = '', created = 0 } = row
-  const [stated = ''] = failure.split(HANDLER_SEPARATOR, 1)
-  const handler = HANDLER_NAME_PATTERN.test(stated) ? stated : WHOLE_WORKER
+/** Summarizes the hold of a worker's dead row, behind which `parked` rows wait. `handler` is where it has failed. */
+export function summarizeWorkerHold(row: HoldingRow, parked: number, handler = WHOLE_WORKER): HeldGroup {
+  const { id, source, group, created = 0 } = row
   const names = omitUndefined({ source, group })
   return { id, handler, state: 'dead', since: created, parked, handlers: [WHOLE_WORKER], ...names }
 }

@@ -5,7 +5,7 @@ import { CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
 import type { PlaceInHold } from '../ledger/dead-letters/find-hold.ts'
 import type { HoldReader } from '../ledger/dead-letters/hold-reader.ts'
 import type { Hold } from '../ledger/format/items.ts'
-import { isDone, stateOf } from '../ledger/format/state.ts'
+import { hasSecondPosition, isDone, stateOf } from '../ledger/format/state.ts'
 import type { HeldSlot, Slot } from '../ledger/store/hold-pages.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import { canStartNext, createEarlyClaim, type EarlyClaimKeeper } from './early-claim.ts'
@@ -140,7 +140,7 @@ function hasEndedForGood({ row }: Slot): boolean {
 
 /** Whether the cleanup parks this event again at its second position, which the pages then show wrongly. */
 function waitsAgain({ row, letter }: Slot): boolean {
-  return letter !== undefined && row?.again !== undefined
+  return letter !== undefined && hasSecondPosition(row)
 }
 
 /**

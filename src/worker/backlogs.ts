@@ -73,7 +73,7 @@ export function createBacklogs(clock: Clock): Backlogs {
         const { next = entry, last = entry.sk } = known ?? {}
         passed.groups.set(entry.pk, {
           next: entry.sk < next.sk ? entry : next,
-          last: entry.sk > last ? entry.sk : last,
+          last: formatSequence(Math.max(Number(entry.sk), Number(last))),
         })
         passed.after = entry
       }

@@ -20,9 +20,11 @@ import { changeHold, type ItemChange, KEEP_SECONDS, toSeconds } from '../store/d
  * Which hold applies to an event and a handler? The first rule that applies decides.
  *
  *   1. Its ledger row names a hold.                                          that hold
- *   2. The handler's own item is a hold of 0.16, and is not empty.           that item
+ *   2. The handler's own item is itself a hold, and is not empty.            that item
  *   3. The handler's own item points to a hold that is not empty (`via`).    that hold
  *   4. Otherwise.                                                            the hold of the consumer and its queue
+ *
+ * No new hold follows rule 2. But stored ones never expire, and their events must run before the handler's new ones.
  *
  * Rules 1 and 3 differ from rule 4 only after the handler was renamed, or has moved to another queue. Without them, its
  * new events would overtake its parked ones.

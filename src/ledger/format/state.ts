@@ -309,3 +309,8 @@ export function hasFailed(row: LedgerRow): boolean {
   if (stateOf(row) === 'discarded') return row.since === undefined || row.due !== 0 || row.lease !== 0
   return isGivenUp(row) || (row.since !== undefined && isActive(row) && stateOf(row) !== 'parked')
 }
+
+/** Whether a replay has given the event a second position in its hold, at which it runs again. */
+export function hasSecondPosition(row: LedgerRow | undefined): boolean {
+  return row?.again !== undefined
+}

@@ -1,6 +1,5 @@
-import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
-import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
 import { isGivenUp } from '../../ledger/format/state.ts'
+import { handlerInFailure } from '../../table/worker-failure.ts'
 import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'
 import { valuesOf } from '../one-or-many.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -35,11 +34,12 @@ export async function identifyDeadRow(
   const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
   const item = { ...rowItem(row), id }
 
-  const [stated = ''] = item.reason.split(HANDLER_SEPARATOR, 1)
+  const stated = item.handler === 'worker' ? handlerInFailure(row.failure) : undefined
+  if (stated === undefined) return { item, isShared: false }
+
   const consumer = consumerPart(stated)
   const named = valuesOf(select.handler).filter((name) => selectsHandler(consumer, name))
-  if (item.handler !== 'worker' || !HANDLER_NAME_PATTERN.test(stated) || named.length === 0)
-    return { item, isShared: false }
+  if (named.length === 0) return { item, isShared: false }
   if (named.includes(consumer)) return { item: { ...item, handlers: [stated] }, isShared: false }
 
   const { ledgerEntries } = await readFromAllLedgers(system, await readEventId(system, row))

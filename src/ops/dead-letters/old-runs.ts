@@ -1,7 +1,7 @@
 import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
-import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDone, wasHandledBefore } from '../../ledger/format/state.ts'
+import { handlerInFailure } from '../../table/worker-failure.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { formatDuration, pluralize } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
@@ -46,7 +46,7 @@ function firstRunOf(row: LedgerRow): FirstRun | undefined {
 }
 
 function guessFirstRun({ where, handler: listed, reason, state, since }: DeadItem): FirstRun | undefined {
-  const [handler = ''] = where === 'row' ? reason.split(HANDLER_SEPARATOR, 1) : [listed]
+  const handler = where === 'row' ? (handlerInFailure(reason) ?? '') : listed
   return state !== 'parked' && HANDLER_NAME_PATTERN.test(handler) ? { handler, kind: 'unread', at: since } : undefined
 }
 

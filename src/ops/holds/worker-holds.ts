@@ -3,6 +3,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { type HeldGroup, summarizeWorkerHold } from '../../base/held-group.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { handlerInFailure } from '../../table/worker-failure.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { countHeldRows } from '../store/dynamo-held-rows.ts'
 import { readSummaries } from '../store/dynamo-outbox-rows.ts'
@@ -19,7 +20,7 @@ export async function readWorkerHolds(
   const holds: HeldGroup[] = []
   await forEachConcurrently(holding, CONCURRENT_GROUPS, async (row) => {
     const parked = await countHeldRows(system, row)
-    if (parked !== undefined) holds.push(summarizeWorkerHold(row, parked))
+    if (parked !== undefined) holds.push(summarizeWorkerHold(row, parked, handlerInFailure(row.failure)))
   })
   return holds.sort((a, b) => a.since - b.since || a.id.localeCompare(b.id))
 }

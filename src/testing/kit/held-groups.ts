@@ -12,6 +12,7 @@ import { listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { isHolding, keyOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { itemKey, type RowKey, type RowState, rowNames, rowState } from '../../table/row.ts'
+import { handlerInFailure } from '../../table/worker-failure.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import type { QueueRegistry } from '../sqs/local-queue.ts'
 
@@ -60,7 +61,7 @@ async function heldInWorkers({ dynamo, outboxTable: TableName }: LocalAwsConnect
 
     const { Item = {} } = await dynamo.send(new GetItemCommand({ TableName, Key: itemKey(dead) }))
     const row = { ...rowNames(dead), id: textOf(Item['id']) ?? '', failure: textOf(Item['failure']) ?? '' }
-    if (isHolding(Item)) holds.push(summarizeWorkerHold(row, parked))
+    if (isHolding(Item)) holds.push(summarizeWorkerHold(row, parked, handlerInFailure(row.failure)))
   }
   return holds
 }

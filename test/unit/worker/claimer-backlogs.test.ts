@@ -10,7 +10,10 @@ import { upTo } from '../../support/up-to.ts'
 const named = (count: number, from = 1): string[] => upTo(count, from).map((n) => `g${n}`)
 
 /** The events `g1`, `g2`, … of one group have waited for a minute. */
-async function openBacklog(events: number, options: Partial<ClaimerOptions> = {}) {
+async function openBacklog(
+  events: number,
+  options: Pick<ClaimerOptions, 'maxAttempts' | 'backoff' | 'leaseSeconds' | 'onDeadLetter'> = {},
+) {
   const kit = openWiredWorkers()
   for (const some of chunksOf(named(events), 25)) await kit.write(...some.map((data) => ({ group: 'g', data })))
   await kit.pass(MINUTE)
