@@ -57,6 +57,7 @@ describe.each([
     const timer = { ...GROUP, ...UNPAID, type: 'order.placed', key, data: null, deliverAt }
     shop.handle = ({ event, ctx }) => event.key === 'placed' && ctx.commit([], { events: [timer] })
     const [id] = await shop.order(['placed'], group)
+    expect(shop.scheduled()).toHaveLength(1)
     if (when === 'fired') {
       shop.skip(30 * MINUTE)
       await shop.sweep()

@@ -258,9 +258,13 @@ describe('many timers of one group', () => {
     return { messages, hints: { handOver: async (message: (typeof messages)[number]) => void messages.push(message) } }
   }
 
-  it('join it in the order of their times', async () => {
+  it('join it in the order of their times, even if the earliest are read last', async () => {
     const shop = openWiredTimers()
     const expected = await setMany(shop, 260)
+    shop.relay.once(
+      asks('BatchGetItem'),
+      precededBy(() => new Promise(setImmediate)),
+    )
     await shop.sweep()
     await shop.run()
     expect(shop.done).toEqual(expected)
@@ -358,6 +362,18 @@ describe.each([
     await shop.fire()
     expect([shop.done.at(-1), shop.groupRows().length]).toEqual(['pay timer', 1])
   })
+})
+
+it.each([
+  ['of another program', {}],
+  ['in an unknown format', { v: { N: '99' } }],
+])('a scheduled row %s joins no group, even if it has the attribute `group`', async (_, version) => {
+  const shop = openWiredTimers()
+  await shop.setTimer()
+  const { v: _v, ...row } = shop.scheduled()[0] ?? {}
+  shop.outboxRows.put({ ...row, ...version })
+  await shop.fire()
+  expect([shop.scheduled(), shop.groupRows()]).toEqual([[], []])
 })
 
 it("a timer does not end the hold of a worker's group", async () => {
