@@ -33,7 +33,8 @@ import type { QueueContents } from './queued-since.ts'
 type Command = {
   /** Whether the command sends this outbox row to the handlers that have not finished it. */
   readonly covers: (image: RowImage) => boolean
-  readonly countsOtherHandlers: boolean
+  /** Which other handlers count. `ordered` leaves out each pair in which one says `'continue'`. */
+  readonly otherHandlers: 'none' | 'ordered' | 'all'
   /** Whether the command also sends the events that a former name has finished. */
   readonly repeatsFormerNames: boolean
 }
@@ -132,7 +133,7 @@ async function overtakes(
   const row = { id: summary.id, type: summary.type, body }
   const { type } = identityOf(row)
   const takesIt = type === ownType || (typesOfHandler(consumer, handler)?.includes(type) ?? true)
-  const others = command.countsOtherHandlers ? othersInOrder(consumer, handler, type) : []
+  const others = othersThatCount(context, handler, type)
   if (!takesIt && others.length === 0) return false
 
   const everSubscribed = historyOf({ manifests: consumer.manifests ?? [] }).ofType(type).handlers
@@ -149,10 +150,11 @@ async function overtakes(
   return (isOwn ? [handler] : others).some((name) => runsFirst(context, later, name))
 }
 
-/** The other handlers of a type with which `handler` keeps the order of a group. */
-function othersInOrder(consumer: WiredConsumer, handler: string, type: string): readonly string[] {
-  if (continues([consumer], handler)) return []
-  return nextHandlers(consumer, type).filter((name) => name !== handler && !continues([consumer], name))
+/** The other handlers of a type whose events can overtake those of `handler`. */
+function othersThatCount({ consumer, command }: Context, handler: string, type: string): readonly string[] {
+  const counts = (name: string): boolean =>
+    command.otherHandlers === 'all' || (command.otherHandlers === 'ordered' && !continues([consumer], name))
+  return counts(handler) ? nextHandlers(consumer, type).filter((name) => name !== handler && counts(name)) : []
 }
 
 /** Rules 1 to 7. */

@@ -7,6 +7,7 @@ import { isReplayable } from '../wiring/replayable.ts'
 import { knownSince } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { watchLedgerAge } from './dynamo-ledger-age.ts'
+import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
 
 /*
  * The ledger says that a handler has not finished an event. May its work have been done anyway? It may if:
@@ -15,6 +16,8 @@ import { watchLedgerAge } from './dynamo-ledger-age.ts'
  *   2. The event is older than the ledger table, so an earlier ledger may have recorded it.
  *   3. Another Region has sent it, and so has recorded it in its own ledger.
  *   4. A version without the handler took it, and may have done the work in other code.
+ *   5. It has no ledger row, and is older than the rows of a consumer that has never stored its retention. With a
+ *      known retention, neither command takes such an event for unfinished.
  *
  * A `replayable` handler may run twice. But it skips only the follow-up events and pages that its own name has written,
  * so case 1 still applies to it if the former name wrote any. Otherwise it gets the event, with a warning.
@@ -43,11 +46,12 @@ type RepeatCheck = {
   readonly warnings: () => readonly string[]
 }
 
-/** One of the four cases. `text` words it for a count such as `3 events`. */
+/** One of the five cases. `text` words it for a count such as `3 events`. */
 type Cause = { readonly text: (events: string) => string; readonly isHarmful: boolean }
 
 export function createRepeatCheck(consumer: WiredConsumer): RepeatCheck {
   const ledgerAgeText = watchLedgerAge(consumer)
+  const mayHaveLostRows = watchUnknownRetention(consumer)
   const found = new Map<string, Pick<Cause, 'text'> & { readonly events: number }>()
 
   const check: RepeatCheck['check'] = async (event) => {
@@ -55,7 +59,11 @@ export function createRepeatCheck(consumer: WiredConsumer): RepeatCheck {
     if (handlers.length === 0) return false
 
     const runsOnce = (name: string): boolean => !isReplayable(consumer, name)
-    const ofWholeEvent = [await ledgerAgeText(event.first), event.wasSentElsewhere ? otherRegionText : undefined]
+    const ofWholeEvent = [
+      await ledgerAgeText(event.first),
+      event.wasSentElsewhere ? otherRegionText : undefined,
+      (await mayHaveLostRows(event)) ? expiredText(consumer.name) : undefined,
+    ]
     const causes: readonly Cause[] = [
       ...(await findFormerWork(consumer, event)),
       ...ofWholeEvent.flatMap((text) => (text === undefined ? [] : { text, isHarmful: handlers.some(runsOnce) })),
@@ -95,6 +103,23 @@ async function findFormerWork(consumer: WiredConsumer, event: UnfinishedEvent): 
       `${other} has already handled ${events}, and may be another name of ${name}.`
     return { text, isHarmful: hasWritten || !isReplayable(consumer, name) }
   })
+}
+
+/** Case 5. It samples the ledger once, and only if the consumer has no manifest. */
+function watchUnknownRetention(consumer: WiredConsumer): (event: UnfinishedEvent) => Promise<boolean> {
+  let reading: Promise<MayHaveExpired | undefined> | undefined
+
+  return async ({ first, readNames }) => {
+    if (consumer.lastRun !== undefined) return false
+    reading ??= readLedgerRetention(consumer)
+    const mayHaveExpired = await reading
+    return mayHaveExpired?.(first) === true && (await readNames()).length === 0
+  }
+}
+
+function expiredText(consumer: string): Cause['text'] {
+  return (events) =>
+    `The ledger rows of ${events} may have expired. ${consumer} has never stored its handlers and their retention, which needs dynamodb:UpdateItem on its ledger.`
 }
 
 const otherRegionText: Cause['text'] = (events) =>

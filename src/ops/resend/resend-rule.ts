@@ -3,6 +3,8 @@ import type { RowImage } from '../../table/read-row.ts'
 import { type RowKey, rowNames } from '../../table/row.ts'
 import { groupText, listGroups } from '../format.ts'
 import type { CheckedSystem } from '../system.ts'
+import { handlersOf } from '../wiring/handler-names.ts'
+import { continues } from '../wiring/holding.ts'
 import { isReplayable } from '../wiring/replayable.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { createOvertakingCheck } from './later-events.ts'
@@ -33,13 +35,15 @@ type Command = {
   readonly covers: (image: RowImage) => boolean
 }
 
+type SentEvent = Pick<UnfinishedEvent, 'key' | 'type' | 'handlers'>
+
 export type ResendRule = {
   /** Returns why the event must be kept, if it must. Call it for a group's events in order, before each is sent. */
   readonly check: (event: UnfinishedEvent) => Promise<Hazard | undefined>
   /** Applies only rule 4, and remembers nothing. */
-  readonly isOvertaken: (event: Pick<UnfinishedEvent, 'key' | 'type' | 'handlers'>) => Promise<boolean>
-  /** Whether `check` ensures that this handler gets its events in order. */
-  readonly keepsOrder: (handler: string) => boolean
+  readonly isOvertaken: (event: SentEvent) => Promise<boolean>
+  /** For an event that `check` has passed: the handlers in which it may still run after a later event. */
+  readonly mayRunLate: (event: SentEvent) => Promise<readonly string[]>
   /** Says what `check` has found. Each warning names at most `maxGroups` groups. Default: all. */
   readonly warnings: (maxGroups?: number) => readonly string[]
 }
@@ -57,9 +61,14 @@ export async function createResendRule(
   const isOrdered = !outOfOrder && isFifo(consumer.queueUrl)
   const keepsOrder = (handler: string): boolean => isOrdered && !isReplayable(consumer, handler)
   const repeats = createRepeatCheck(consumer)
-  const scope = { covers, countsOtherHandlers: kind === 'repair', repeatsFormerNames: kind === 'missing' && force }
+  const scope = { covers, repeatsFormerNames: kind === 'missing' && force }
   const queue = isOrdered ? await readQueueContents(system, consumer) : undefined
-  const runsLate = queue && createOvertakingCheck({ system, consumer, command: scope, queue })
+  const checkAgainst = (otherHandlers: 'none' | 'ordered' | 'all') =>
+    queue && createOvertakingCheck({ system, consumer, command: { ...scope, otherHandlers }, queue })
+  const runsLate = checkAgainst(kind === 'repair' ? 'ordered' : 'none')
+  // `'continue'` lets a repair pass the events of other handlers, but the operator must still learn of that.
+  const hasContinuing = handlersOf(consumer).some((name) => continues([consumer], name))
+  const passesOthers = hasContinuing ? checkAgainst('all') : undefined
   const keptGroups = new Map<string, Hazard>()
   const overtakenGroups: string[] = []
 
@@ -91,6 +100,14 @@ export async function createResendRule(
     return keep('overtaken')
   }
 
+  const mayRunLate: ResendRule['mayRunLate'] = async ({ key, type, handlers }) => {
+    const place = placeOf(key)
+    const late: string[] = []
+    for (const name of handlers)
+      if (!keepsOrder(name) || (place && (await passesOthers?.({ ...place, type }, [name])))) late.push(name)
+    return late
+  }
+
   const warnings: ResendRule['warnings'] = (maxGroups) => {
     if (overtakenGroups.length === 0) return repeats.warnings()
     const groups = listGroups(overtakenGroups, maxGroups)
@@ -100,5 +117,5 @@ export async function createResendRule(
     ]
   }
 
-  return { check, isOvertaken, keepsOrder, warnings }
+  return { check, isOvertaken, mayRunLate, warnings }
 }

@@ -1,5 +1,6 @@
 import type { RowImage } from '../../table/read-row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
+import type { UnfinishedEvent } from '../resend/repeats.ts'
 import { createResendRule, type Hazard, type ResendRule } from '../resend/resend-rule.ts'
 import { namesOf } from '../wiring/handler-records.ts'
 import type { Recipient } from '../wiring/recipients.ts'
@@ -33,7 +34,7 @@ export type RepairCheck = {
   readonly warnings: () => Promise<readonly string[]>
 }
 
-/** `order` is told about each event that is sent although its order is not checked. */
+/** `order` is told about each event that is sent although it may run late. */
 export function createRepairCheck(check: VerifyContext, flags: RepairFlags, order: OrderWatch): RepairCheck {
   const rules = new Map<Recipient, Promise<ResendRule>>()
 
@@ -54,20 +55,22 @@ export function createRepairCheck(check: VerifyContext, flags: RepairFlags, orde
 
     const rule = await ruleOf(recipient)
     const fromOutbox = handlers.filter((name) => !handlerRecordsOf([name], handlerRecords)[0]?.hasLetter)
+    const mayBeLate = handlers.filter((name) => event === undefined || !fromOutbox.includes(name))
     if (event !== undefined) {
       // Such a message names no handlers, so the consumer runs all that it has.
       const isForAll = handlerRecords.length === 0 || fromOutbox.some(isConsumerWide)
-      const hazard = await rule.check({
+      const unfinished: UnfinishedEvent = {
         ...event,
         handlers: isForAll ? allHandlers(recipient, event.type) : fromOutbox,
         readRows: async (names) => handlerRecordsOf(names, handlerRecords).flatMap(({ row }) => row ?? []),
         readNames: async () => namesOf(handlerRecords),
         skipped,
-      })
+      }
+      const hazard = await rule.check(unfinished)
       if (hazard !== undefined) return hazard
+      mayBeLate.push(...(await rule.mayRunLate(unfinished)))
     }
 
-    const mayBeLate = handlers.filter((name) => !fromOutbox.includes(name) || !rule.keepsOrder(name))
     if (mayBeLate.length > 0 || handlers.length === 0) order.noteLate(loss, mayBeLate)
     return undefined
   }

@@ -210,33 +210,48 @@ describe('after a purge', () => {
     await incident.run(MINUTE)
 
     const next = await incident.read('operate/lost-events.md#after-a-queue-was-purged')
-    const balances = (): Record<string, number> =>
-      Object.fromEntries([GUEST, 'stayed', 'refunded'].map((guest) => [guest, hotel.balanceOf(guest)]))
-    expect((await next('verify', 1)).words).toMatch(/add --out-of-order.* See "Later events"/)
-    await next('verify', 1)
-    await incident.run(4 * MINUTE)
-    expect(balances()).toEqual({ [GUEST]: 0, stayed: 100, refunded: 0 })
-
+    expect((await next('verify', 1)).words).toMatch(/In 2 groups, a repaired event .* See "Later events"/)
     const repair = async (): Promise<Record<string, number>> => {
-      const outOfOrder = await incident.read('operate/lost-events.md#repair-events-out-of-order')
-      expect((await outOfOrder('verify', 1, 'dry')).words).toMatch(/a repaired event .* See "Later events"/)
-      await outOfOrder('verify')
+      await next('verify')
       await incident.run(4 * MINUTE)
       await next('verify')
-      return balances()
+      return Object.fromEntries([GUEST, 'stayed', 'refunded'].map((guest) => [guest, hotel.balanceOf(guest)]))
     }
     return { incident, canceled, repair }
   }
 
-  it('a discard before `--out-of-order` leaves each guest with the right balance', async () => {
+  it('a discard before the repair leaves each guest with the right balance', async () => {
     const { incident, canceled, repair } = await openPurged()
     expect(await incident.show()).toMatch(new RegExp(`${canceled}.* shop/charge not started.* shop/refund handled`))
     await incident.confirm(`${quoted('discard', { '<ids>': canceled })} --scan`)
     expect(await repair()).toEqual({ [GUEST]: 0, stayed: 100, refunded: 100 })
   })
 
-  it('control: `--out-of-order` alone charges the guest who has canceled', async () => {
+  it('control: the repair alone charges the guest who has canceled', async () => {
     const { repair } = await openPurged()
     expect(await repair()).toEqual({ [GUEST]: 100, stayed: 100, refunded: 100 })
+  })
+
+  it("without 'continue', a repair keeps the booking of a guest who has canceled, until `--out-of-order`", async () => {
+    const runs: string[] = []
+    const record = ({ type, group }: Event): void => void runs.push(`${type} ${group}`)
+    const incident = await openIncident({
+      handlers: [on('booked', 'charge', record), on('canceled', 'refund', record)],
+    })
+    for (const group of [GUEST, 'stayed']) await incident.write({ type: 'booked', group })
+    await incident.relayPending()
+    incident.queue.purge()
+    await incident.publish('canceled', 100)
+
+    const next = await incident.read('operate/lost-events.md#after-a-queue-was-purged')
+    expect((await next('verify', 1)).words).toMatch(/add --out-of-order.* See "Later events"/)
+    await next('verify', 1)
+    await incident.run(4 * MINUTE)
+    expect(runs.splice(0)).toEqual([`canceled ${GUEST}`, 'booked stayed'])
+
+    await (await incident.read('operate/lost-events.md#repair-events-out-of-order'))('verify')
+    await incident.run(4 * MINUTE)
+    expect(runs).toEqual([`booked ${GUEST}`])
+    await next('verify')
   })
 })

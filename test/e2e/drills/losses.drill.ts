@@ -152,9 +152,9 @@ it('`verify` resends the events that expired from SQS while the consumer was dow
 })
 
 it.each([
-  ['a repair runs no old event again once the consumer can record its handlers', { isGranted: true, again: [] }],
-  ['control: a repair runs an old event again while it cannot', { isGranted: false, again: ['pay old'] }],
-])('%s', async (_, { isGranted, again }) => {
+  ['once the consumer can record its handlers', true],
+  ['while the consumer cannot record its handlers', false],
+])('a repair runs no old event again %s', async (_, isGranted) => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay')], runs)
   const { dynamo } = drill.system
@@ -178,9 +178,9 @@ it.each([
   await drill.send('new')
   await drill.run(MINUTE)
 
-  await drill.type('verify --repair --yes')
+  await drill.type('verify --repair --yes', isGranted ? 0 : 1)
   await drill.run(MINUTE)
-  expect(runs).toEqual(['pay old', 'pay new', ...again])
+  expect(runs).toEqual(['pay old', 'pay new'])
 })
 
 it('`verify --accept` acknowledges an event as lost after its handler was removed on purpose', async () => {

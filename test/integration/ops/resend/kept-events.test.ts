@@ -258,9 +258,34 @@ describe('a later event that only another handler takes', () => {
     await lose(shop, 'a/1')
     await shop.write({ type: 'order.paid', group: 'a' })
     await shop.run()
-    expect(await verify(shop.system, { ...REPAIRING, dryRun: true })).toMatchObject({ planned: { repaired } })
+    const { planned, overtaken = [] } = await verify(shop.system, { ...REPAIRING, dryRun: true })
+    expect([planned?.repaired, overtaken.length]).toEqual([repaired, repaired])
     expect(await replay(shop.system, MISSING)).toMatchObject({ replayed: 1, left: 0 })
   })
+
+  it("control: is not reported with 'continue' if it is lost too", async () => {
+    const handlers = [on('order.placed', 'pay', () => {}), on('order.paid', 'ship', () => {}, CONTINUES)]
+    const shop = await openShop({ handlers })
+    await shop.write({ group: 'a' })
+    await shop.write({ type: 'order.paid', group: 'a' })
+    await lose(shop)
+    const { planned, overtaken } = await verify(shop.system, { ...REPAIRING, dryRun: true })
+    expect([planned?.repaired, overtaken]).toEqual([2, undefined])
+  })
+})
+
+it('`verify --repair` keeps an event whose ledger row may have expired, if the consumer has no manifest', async () => {
+  const shop = await openShop()
+  await shop.order(['old'])
+  shop.skip(31 * DAY)
+  await shop.order(['new'])
+  await lose(shop, 'a/1')
+  for (const { pk, sk, firstSeen, expires } of shop.rows.items())
+    if (firstSeen || Number(expires?.N) * 1000 < shop.clock.now()) shop.rows.delete(pk?.S ?? '', sk?.S ?? '')
+
+  const { code, words, done } = await typeAndRun(shop, `${REPAIR} --yes`)
+  expect({ code, done }).toEqual({ code: 1, done: ['pay a/1'] })
+  expect(words).toMatch(/add --force.*ledger rows of 2 events may have expired/)
 })
 
 describe('`replay --missing` for a type that the routes take only from another source', () => {

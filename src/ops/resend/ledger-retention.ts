@@ -1,6 +1,6 @@
-import { sampleRetention } from '../../../ledger/store/dynamo-reads.ts'
-import { knownSince, retentionSince } from '../../wiring/version-history.ts'
-import type { WiredConsumer } from '../../wiring/wiring.ts'
+import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
+import { knownSince, retentionSince } from '../wiring/version-history.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 
 /**
  * Tells whether an event's ledger rows may have expired, given the time of its first delivery in epoch milliseconds.
