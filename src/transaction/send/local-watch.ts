@@ -17,20 +17,13 @@ type KeyWatch = {
   readonly warnedTypes: Set<string>
 }
 
-type TableWatch = {
-  /** Added on first use, because an older copy may have created this object. */
-  keys?: KeyWatch
-}
-
 type OnRepeatable = (tableName: string) => void
 
 type Watches = {
-  readonly tables: Map<string, TableWatch>
+  readonly tables: Map<string, KeyWatch>
   readonly scope: AsyncLocalStorage<OnTransact>
-  /** Added on first use, because an older copy of this package may have created this object. */
-  handlers?: { readonly scope: AsyncLocalStorage<OnRepeatable>; readonly warnings: Set<string> }
-  /** Also added on first use. */
-  updateWarnings?: Set<string>
+  readonly handlers: { readonly scope: AsyncLocalStorage<OnRepeatable>; readonly warnings: Set<string> }
+  readonly updateWarnings: Set<string>
 }
 
 const shared = globalThis as { [WATCHES]?: Watches }
@@ -38,7 +31,12 @@ const shared = globalThis as { [WATCHES]?: Watches }
 const MAX_KEYS = 10_000
 
 function watches(): Watches {
-  shared[WATCHES] ??= { tables: new Map(), scope: new AsyncLocalStorage() }
+  shared[WATCHES] ??= {
+    tables: new Map(),
+    scope: new AsyncLocalStorage(),
+    handlers: { scope: new AsyncLocalStorage(), warnings: new Set() },
+    updateWarnings: new Set(),
+  }
   return shared[WATCHES]
 }
 
@@ -60,9 +58,7 @@ export function watchHandler<Result>(
 ): () => Promise<Result> {
   if (!isWatched()) return run
 
-  const local = watches()
-  local.handlers ??= { scope: new AsyncLocalStorage(), warnings: new Set() }
-  const { scope, warnings } = local.handlers
+  const { scope, warnings } = watches().handlers
   const warnOnce: OnRepeatable = (tableName) => {
     const warning = repeatableWarning(handler, tableName)
     if (!warnings.has(warning)) console.warn(warning)
@@ -86,8 +82,8 @@ function listenDuring<Result, Value>(
 
 /** Watches the keys that this process writes to an outbox table, until the returned function is called. */
 export function watchKeysOf(tableName: string): () => void {
-  watches().tables.set(tableName, {})
-  watches().updateWarnings?.clear()
+  watches().tables.set(tableName, { firstWrites: new Map(), warnedTypes: new Set() })
+  watches().updateWarnings.clear()
   return () => void watches().tables.delete(tableName)
 }
 
@@ -95,11 +91,10 @@ export function watchKeysOf(tableName: string): () => void {
 export function watchUpdates(writes: CommitRequest['writes']): void {
   if (writes.length === 0 || !isWatched()) return
 
-  const local = watches()
-  local.updateWarnings ??= new Set()
+  const { updateWarnings } = watches()
   for (const warning of writes.flatMap(describeInvalidUpdate)) {
-    if (!local.updateWarnings.has(warning)) console.warn(warning)
-    local.updateWarnings.add(warning)
+    if (!updateWarnings.has(warning)) console.warn(warning)
+    updateWarnings.add(warning)
   }
 }
 
@@ -120,15 +115,14 @@ export function withLocalWatch(tableName: string, commit: Commit): Commit {
     // A named timer replaces itself, and one duplicate key cancels the whole call. A condition on a write is no proof:
     // it passes again if the retry makes a new id.
     const addsEvent = events.some((event) => event?.key === undefined && event?.timer === undefined)
-    if (addsEvent && (!hasKey || request.onExisting === 'commit')) local.handlers?.scope.getStore()?.(tableName)
+    if (addsEvent && (!hasKey || request.onExisting === 'commit')) local.handlers.scope.getStore()?.(tableName)
 
     return table !== undefined && hasKey ? compareWrites(table, request, commit) : commit(request)
   }
 }
 
-async function compareWrites(table: TableWatch, request: CommitRequest, commit: Commit): Promise<CommitOutcome> {
-  table.keys ??= { firstWrites: new Map(), warnedTypes: new Set() }
-  const { firstWrites, warnedTypes } = table.keys
+async function compareWrites(table: KeyWatch, request: CommitRequest, commit: Commit): Promise<CommitOutcome> {
+  const { firstWrites, warnedTypes } = table
   const hasWrites = request.writes.length > 0
   const writes = fingerprintOf(request.writes, systemClock.now())
   const types = request.events.map((event) => (event?.key === undefined ? undefined : event.type))

@@ -116,7 +116,7 @@ it.each<[string, (write: ReturnType<typeof update>) => Promise<unknown>]>([
 
 it('an update is not checked outside the test kit and `dev`', async () => {
   const warn = vi.spyOn(console, 'warn')
-  vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches'), undefined)
+  vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches.2'), undefined)
   await outbox.transact({ writes: [update('REMOVE b, b')] })
   expect(warn).not.toHaveBeenCalled()
 })

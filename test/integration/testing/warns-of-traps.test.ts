@@ -207,7 +207,7 @@ describe('a call of transact that a retry of its handler would write again', () 
   })
 
   it('is not watched outside the test kit and `dev`', () => {
-    vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches'), undefined) // as in a process that has started no kit
+    vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches.2'), undefined) // as in a process that has started no kit
     onTestFinished(() => void vi.unstubAllGlobals())
     expect(watchHandler('bill', invoice, undefined)).toBe(invoice)
   })
@@ -299,11 +299,10 @@ describe('calls with the same key and different writes', () => {
     expect(said()).toEqual([...SKIPPED, expect.stringContaining("'deposited', but different writes")])
   })
 
-  it('get the warning if another copy of the package has created the watch', async () => {
-    const { aws, said } = await start()
-    const { tables } = Reflect.get(globalThis, Symbol.for('dynamodb-outbox.local-watches'))
-    expect(tables.has(aws.outboxTable)).toBe(true)
-    tables.set(aws.outboxTable, { writes: new Map(), hasWarned: true })
+  it('get the warning beside a copy of the package whose watches have another shape', async () => {
+    vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches'), { tables: new Map() })
+    vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches.2'), undefined)
+    const { said } = await start()
     await writeTwice('changed')
     expect(said()).toEqual(SKIPPED)
   })
