@@ -38,10 +38,11 @@ export function cancelByKey(call: Call, key: RowKey, expected: CancelState): Int
 
 /**
  * Builds the update that cancels a scheduled event, on the condition that the row has this event id. The key alone is
- * not enough, because another event may reuse it after the row has expired.
+ * not enough, because another event may reuse it after the row has expired. The row keeps the name of its `timer`.
  */
-export function cancelById(call: Call, key: RowKey, id: string): InternalWrite {
-  return cancelIf(call, key, '#id = :id AND begins_with(#shard, :waiting)', { ':id': id, ':waiting': SCHEDULED_PREFIX })
+export function cancelById(call: Call, key: RowKey, id: string, timer: string): InternalWrite {
+  const values = { ':id': id, ':waiting': SCHEDULED_PREFIX }
+  return cancelIf(call, key, '#id = :id AND begins_with(#shard, :waiting)', values, { timer })
 }
 
 /**
@@ -59,9 +60,10 @@ function cancelIf(
   key: RowKey,
   condition: string,
   values: InternalItem = {},
+  kept: InternalItem = {},
 ): InternalWrite {
   const update = asUpdate<InternalItem[string]>(tableName, key, {
-    set: { canceled: id, expires: Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS },
+    set: { ...kept, canceled: id, expires: Math.ceil(created / 1000) + KEEP_CANCELED_SECONDS },
     defaults: { v: rowVersion(key), created },
     remove: ['shard', 'due', 'body'],
     condition,

@@ -134,7 +134,8 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
 
   const isAlreadyTargeted = others.some((other) => other.key.pk === old.key.pk)
   if (isAlreadyTargeted) return [moving]
-  return [moving, { path, key: old.key, holds: 'replaced', expected: old.id, write: cancelById(call, old.key, old.id) }]
+  const write = cancelById(call, old.key, old.id, timer.timer)
+  return [moving, { path, key: old.key, holds: 'replaced', expected: old.id, write }]
 }
 
 function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRow {

@@ -19,8 +19,9 @@ import type { CheckedSystem } from '../../ops/system.ts'
 import { readProgress } from '../../ops/wiring/handler-progress.ts'
 import type { ApiResponses, DevTools, EventLine, EventList } from './api.ts'
 import { isFailed, worstOf } from './describe-state.ts'
+import { nameOf } from './event-name.ts'
 import { countKinds } from './fold.ts'
-import { lineOf, localLines, readLocalTables } from './local-events.ts'
+import { lineOf, localLines, readLocalTables, withLocalLabels } from './local-events.ts'
 import { timelineEventOf } from './timeline-event.ts'
 
 const MAX_LINES = 200
@@ -31,22 +32,24 @@ const MAX_SEARCHED = 1000
 const MIN_ID_PART = 4
 
 /**
- * Implements the console's search box. Returns the events whose id, type, source, key or group contains `text`, newest
- * first. In a deployed system, only unfinished events are searched this way.
+ * Implements the console's search box. Returns the events whose id, type, source, key, group or timer name contains
+ * `text`, newest first. In a deployed system, only unfinished events are searched this way.
  *
  * Exact matches come first. For those, `text` is looked up directly: as a full event id, and as an event's key or a
  * timer's name, with or without its source and a space before it. A short text counts as a part of an id only if all of
- * that finds nothing.
+ * that finds nothing, and the list shows that id.
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
-  const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
+  const { events: all, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
+  const readLabels = dev === undefined ? () => withLabels(system, all, all.length) : () => withLocalLabels(system, all)
+  const events = text === '' ? all : await readLabels()
 
   const search = async (wanted: string): Promise<readonly EventLine[]> => {
     // Another system's id can be as short as `17`, and is listed as `<source>/17`.
     const fitsId = (id: string): boolean =>
       wanted.length < MIN_ID_PART ? `/${id}`.endsWith(`/${wanted}`) : contains(id, wanted)
     const fits = (line: EventLine): boolean =>
-      fitsId(line.id) || searchedNames(line).some((name) => contains(name, wanted))
+      fitsId(line.id) || searchedNames(line, wanted).some((name) => contains(name, wanted))
     const fitting = events.filter(fits).sort(newestFirst)
     if (wanted === '') return fitting
 
@@ -54,7 +57,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
     const exact = [
       ...lookedUp.flat(),
       ...fitting.filter(({ id, key }) => id === wanted || key === wanted),
-      ...fitting.filter((line) => searchedNames(line).includes(wanted)),
+      ...fitting.filter((line) => searchedNames(line, wanted).includes(wanted)),
     ]
     // A listed line knows more about the event's state.
     const listed = new Map(events.map((line) => [line.id, line]))
@@ -64,16 +67,26 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   let found: readonly EventLine[] = []
   for (const spelling of new Set([text, ...spellingsOf(text)])) if (found.length === 0) found = await search(spelling)
   for (const spelling of spellingsOf(text))
-    if (found.length === 0) found = events.filter(({ id }) => contains(id, spelling)).sort(newestFirst)
+    if (found.length === 0)
+      found = events.filter((line) => nameOf(line) === line.id && contains(line.id, spelling)).sort(newestFirst)
 
   const more = searched.more || found.length > MAX_LINES
-  const lines = await withLabels(system, found.slice(0, MAX_LINES))
+  const shown = found.slice(0, MAX_LINES)
+  const labeled = new Set(text === '' ? [] : events)
+  const unlabeled = await withLabels(
+    system,
+    shown.filter((line) => !labeled.has(line)),
+  )
+  const lines = shown.map((line) => unlabeled.find(({ id }) => id === line.id) ?? line)
   const kinds = countKinds([...lines, ...found.slice(MAX_LINES)])
   return { ...searched, events: lines, more, isCut: searched.more, kinds }
 }
 
-function searchedNames({ type, source, key, group, sequence }: EventLine): readonly (string | undefined)[] {
-  return [type, source, key, group, sequence === undefined ? undefined : `${group} ${sequence}`]
+/** An id has its own rule. A sequence number counts if the list shows it, or if `wanted` may name its group too. */
+function searchedNames(line: EventLine, wanted: string): readonly (string | undefined)[] {
+  const { id, type, source, key, group, sequence } = line
+  const place = sequence !== undefined && wanted.includes(' ') ? `${group} ${sequence}` : undefined
+  return [type, source, key, group, place, nameOf(line)].filter((name) => name !== id)
 }
 
 function contains(name: string | undefined, text: string): boolean {

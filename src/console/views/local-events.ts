@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../base/members.ts'
+import { withLabels } from '../../ops/find/event-labels.ts'
 import { scanHandlerStates } from '../../ops/local/local-ledger.ts'
 import type { HandlerState } from '../../ops/planned-waits.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
@@ -61,6 +62,25 @@ async function scan(system: CheckedSystem): Promise<LocalTables> {
     ...ledgers(system).map(scanHandlerStates),
   ])
   return { rows, more, ledgerRows: inLedgers.flat() }
+}
+
+type Labels = Pick<EventLine, 'timer' | 'key'>
+
+/** By event id. An open search is repeated every few seconds, and must not read all bodies each time. */
+const knownLabels = new WeakMap<CheckedSystem, Map<string, Labels>>()
+
+/** Like `withLabels`, but for any number of events. It reads each one once. */
+export async function withLocalLabels(
+  system: CheckedSystem,
+  lines: readonly EventLine[],
+): Promise<readonly EventLine[]> {
+  const known = knownLabels.get(system) ?? new Map<string, Labels>()
+  knownLabels.set(system, known)
+
+  const unknown = lines.filter(({ id }) => !known.has(id))
+  for (const { id, timer, key } of await withLabels(system, unknown, unknown.length))
+    known.set(id, omitUndefined({ timer, key }))
+  return lines.map((line) => ({ ...line, ...known.get(line.id) }))
 }
 
 export function lineOf(summary: RowSummary): EventLine {

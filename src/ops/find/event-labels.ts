@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
 import { decodeBody } from '../../event/codec.ts'
 import { rowKey } from '../../table/row.ts'
-import { readRowsWithData } from '../store/dynamo-outbox-rows.ts'
+import { type FoundRow, readRowsWithData } from '../store/dynamo-outbox-rows.ts'
 import type { PartialEventNames } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
@@ -12,11 +12,12 @@ const MAX_READ = 200
 
 /**
  * Adds the names that only an event's body has: its timer's name, and the key of an event in a group. It reads the first
- * 200 outbox rows that may have one, in batches. An event stays as it is if its row is gone, or IAM denies the read.
+ * `limit` outbox rows that may have one, in batches. An event stays as it is if its row is gone, or IAM denies the read.
  */
 export async function withLabels<Item extends Listed>(
   system: CheckedSystem,
   items: readonly Item[],
+  limit: number = MAX_READ,
 ): Promise<readonly (Item & { readonly timer?: string })[]> {
   const keys = items.flatMap(({ id, source, key, group, sequence }) => {
     if (source === undefined) return []
@@ -24,11 +25,12 @@ export async function withLabels<Item extends Listed>(
       group === undefined || sequence === undefined ? { source, key: key ?? id } : { source, group, sequence },
     )
   })
-  const rows = (await ifAllowed(readRowsWithData(system, keys.slice(0, MAX_READ)), '', new Set())) ?? []
-  const bodies = new Map(rows.map(({ summary, body }) => [summary.id, body]))
+  const rows = (await ifAllowed(readRowsWithData(system, keys.slice(0, limit)), '', new Set())) ?? []
+  const labels = new Map(rows.map((row) => [row.summary.id, labelsOf(row)]))
+  return items.map((item) => ({ ...item, ...labels.get(item.id) }))
+}
 
-  return items.map((item) => {
-    const decoded = decodeBody(bodies.get(item.id) ?? '')
-    return decoded.ok ? { ...item, ...omitUndefined({ timer: decoded.event.timer, key: decoded.event.key }) } : item
-  })
+function labelsOf({ body = '', canceledTimer }: FoundRow): { readonly timer?: string; readonly key?: string } {
+  const decoded = decodeBody(body)
+  return omitUndefined(decoded.ok ? { timer: decoded.event.timer, key: decoded.event.key } : { timer: canceledTimer })
 }

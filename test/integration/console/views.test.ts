@@ -25,6 +25,7 @@ it.each([
   ['a dead letter that came from another system', 'parcel', 'parcel.lost'],
   ['a handled event by a source and key that contain spaces', 'Web Shop order 17', 'order.placed'],
   ['a timer by its whole name', 'unpaid/17', 'order.unpaid'],
+  ['a timer by a part of its name', 'paid/1', 'order.unpaid'],
   ['a timer by its source and name', 'shop unpaid/17', 'order.unpaid'],
   ['a handled event by its id', id, 'order.placed'],
 ])("the console's search finds %s", async (_, text, type) => {
@@ -46,7 +47,7 @@ it("an event's timeline shows the error and stack trace of a dead-lettered follo
 })
 
 it.each([
-  ["a part of a timer's name", 'unpaid/1'],
+  ['a name that only contains that of a timer', 'unpaid/170'],
   ['text that is too long for a name', 'x'.repeat(600)],
 ])("the console's search finds nothing for %s", async (_, text) => {
   expect((await findEvents(system, text, undefined)).events).toEqual([])

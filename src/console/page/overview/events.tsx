@@ -52,8 +52,8 @@ export function Events() {
               name="find"
               type="search"
               defaultValue={find}
-              aria-label="Id, type, key or group"
-              placeholder="Id, type, key or group"
+              aria-label="Id, type, key, timer or group"
+              placeholder="Id, type, key, timer or group"
             />
             <button type="submit">Search</button>
           </form>
