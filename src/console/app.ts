@@ -24,7 +24,7 @@ import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { ApiResponses, ConsoleInfo, Crash, DevTools, Resolved } from './views/api.ts'
 import type { RootCause } from './views/banner-line.ts'
 import { readDevMap } from './views/dev-map.ts'
-import { crashLines, loadProblem, retriesWithCrashes, statusWithCrashes } from './views/dev-problems.ts'
+import { crashLines, idleEndLines, loadProblem, retriesWithCrashes, statusWithCrashes } from './views/dev-problems.ts'
 import { DEV_SYSTEM_PATH } from './views/dev-system.ts'
 import { notFoundText, readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
@@ -157,7 +157,7 @@ function addReads(
   const loadProblems = (): readonly RootCause[] =>
     dev?.files().flatMap((file) => loadProblem(file, checked.clock.now()) ?? []) ?? []
   answer('dev-problems', async () => {
-    const crashed = crashLines(await crashes())
+    const crashed = [...crashLines(await crashes()), ...(dev?.files().flatMap(idleEndLines) ?? [])]
     return { causes: [...loadProblems(), ...crashed], isLoading: dev?.files().some(({ loading }) => loading) ?? false }
   })
   answer('map', () =>
@@ -230,12 +230,12 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
     act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
 }
 
-function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry, notePause }: DevTools): void {
+function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools): void {
   const act = actionsOf(app)
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
-  act('pause', ({ name }: { readonly name: string }) => pause(system, { name, by }).then(() => notePause(name, false)))
-  act('resume', ({ name }: { readonly name: string }) => resume(system, { name }).then(() => notePause(name, true)))
+  act('pause', ({ name }: { readonly name: string }) => pause(system, { name, by }))
+  act('resume', ({ name }: { readonly name: string }) => resume(system, { name }))
   act('retry', ({ id, handler }: { readonly id: string; readonly handler?: string }) => retry(id, handler))
 
   for (const [name, resolve] of Object.entries({ redrive, discard }))

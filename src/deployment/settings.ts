@@ -73,6 +73,9 @@ export function isLocal(env: Environment = process.env): boolean {
   return env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
 }
 
+/** Whether `dev` has started this process, as a consumer or as the user's app. */
+export const isUnderDev = (): boolean => isLocal() && Boolean(process.env[DEV_VARIABLE])
+
 /** The outbox table that the test kit or `dev` has created. An app may have overwritten `OUTBOX_TABLE`. */
 export function localOutboxTable(): string | undefined {
   return /"outboxTable":"([^"]+)"/.exec(process.env[ADDRESS_VARIABLE] ?? '')?.[1]

@@ -145,21 +145,30 @@ export function splitArguments(
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }
 }
 
+function checkTableOrIndexName(kind: 'table' | 'index', name: string): void {
+  if (/^[\w.-]{3,255}$/.test(name)) return
+  const rule =
+    name.length < 3 ? 'needs at least three characters' : 'allows only letters, digits, _, . and -, up to 255,'
+  throw usageError(`The ${kind} name ${JSON.stringify(name)} is not valid. DynamoDB ${rule} in a name.`)
+}
+
 function parseTables({ table = [], index = [], localIndex = [] }: DevFlags): AppTables {
   const tables = new Map<string, AppTable>()
   for (const text of table) {
-    const [, name = '', keys = ''] = /^([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
+    const [, name = '', keys = ''] = /^([^=]+)=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
     if (name === '')
       throw usageError(
         '--table must be name=partitionKey, or name=partitionKey,sortKey. Name your files before it. Put -- between the tables and the command of your app.',
       )
+    checkTableOrIndexName('table', name)
     tables.set(name, { keys: keys.split(',') })
   }
 
   const addIndex = (text: string, kind: 'indexes' | 'localIndexes', rule: string): void => {
-    const [, owner = '', name = '', keys = ''] = /^([\w.-]+)\/([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
+    const [, owner = '', name = '', keys = ''] = /^([\w.-]+)\/([^=]+)=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
     const known = tables.get(owner)
     if (known === undefined) throw usageError(`${rule}, for a table of --table.`)
+    checkTableOrIndexName('index', name)
     tables.set(owner, { ...known, [kind]: { ...known[kind], [name]: keys.split(',') } })
   }
 

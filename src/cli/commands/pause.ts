@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
+import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
@@ -21,6 +22,7 @@ import { timeOption } from '../time-option.ts'
 
 type Options = ConfirmFlags & { readonly handler?: readonly string[]; readonly until?: string }
 
+const EFFECT = 'The pause normally takes effect within 10 seconds.'
 const CHANGES_PAUSE = { changes: true, ignores: ['--worker-source'] } as const
 
 export function pauseCommand(io: Io): Command {
@@ -50,7 +52,7 @@ export function pauseCommand(io: Io): Command {
       const lines = [
         ...pauses.map((one) => `${pauseText(one, systemClock.now(), { dryRun: !yes })}.`),
         ...warnings.map((warning) => `! ${warning}`),
-        yes ? 'The pause normally takes effect within 10 seconds. To end it:' : addYes(),
+        yes ? `${io.env[DEV_VARIABLE] ? 'The pause has taken effect.' : EFFECT} To end it:` : addYes(),
       ]
 
       const { tally, open } = await countOpen(system, name)
@@ -91,7 +93,7 @@ export function resumeCommand(io: Io): Command {
       )
 
       const ended = options.yes
-        ? `The pause of ${name} has ended. Its events usually run within 5 minutes. If the handler asked for a longer wait, that event and its group wait longer.`
+        ? `The pause of ${name} has ended. Its events usually run within ${io.env[DEV_VARIABLE] ? 'seconds' : '5 minutes'}. If the handler asked for a longer wait, that event and its group wait longer.`
         : addYes(`The pause of ${name} would end. `)
       const isElsewhere = !wasPaused && (await isPausedElsewhere(system, target, name))
       const none = isElsewhere

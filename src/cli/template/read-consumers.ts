@@ -24,7 +24,7 @@ const MAX_STDERR_LENGTH = 10_000
 
 type Answer = ReadAnswer & {
   readonly isKilled?: boolean
-  /** The end of what the file has written to standard error. */
+  /** The end of what the file has written to standard error, and to standard output if it has exited. */
   readonly stderr?: string
 }
 
@@ -139,20 +139,25 @@ async function loadWith(
   const url = pathToFileURL(file).href
 
   let stderr = ''
-  const { answer, code } = await runChild('consumer-reader', request, {
+  let stdout = ''
+  const { answer, code, exitedAt } = await runChild('consumer-reader', request, {
     url,
     loader,
     // A file that checks whether it is the main module may need `process.argv[1]` to be a string.
     args: [url],
     env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
     signal,
+    onStdout: (text) => {
+      stdout = (stdout + text).slice(-MAX_STDERR_LENGTH)
+    },
     onStderr: (text) => {
       stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
     },
   })
 
-  const error = code === null ? `it ${TOOK_TOO_LONG}` : `it ended with exit code ${code}`
-  return { ...(answer ?? { error, isKilled: code === null }), stderr }
+  const error = code === null ? `it ${TOOK_TOO_LONG}` : `it ended with exit code ${code}${exitedAt}`
+  // A file that exits may have printed its reason with `console.log`.
+  return answer === undefined ? { error, isKilled: code === null, stderr: stdout + stderr } : { ...answer, stderr }
 }
 
 /**

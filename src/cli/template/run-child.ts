@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { extname } from 'node:path'
+import { positionIn } from '../../console/dev/error-advice.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
+import { type Ending, REPORT_ENDING } from '../../testing/lambda/script-ending.ts'
 import { onScriptMessage, SEND_TO_PARENT } from '../../testing/lambda/script-messages.ts'
 import type { ReadAnswer, ReadRequest } from './consumer-reader.ts'
 import type { EditAnswer, EditRequest } from './template-editor.ts'
@@ -31,6 +33,8 @@ type ChildOptions = {
 type ChildEnd<Answer> = {
   readonly answer: Answer | undefined
   readonly code: number | null
+  /** Where the user's code has ended the process, such as ` (at shop.ts:3:9)`. Empty if that is unknown. */
+  readonly exitedAt: string
   readonly hasTimedOut: boolean
 }
 
@@ -39,9 +43,10 @@ type ChildEnd<Answer> = {
  * exports would have another shape.
  */
 const START = `${SEND_TO_PARENT}
+${REPORT_ENDING}
 process.once('message', async ({ program, request, url }) => {
   const { run } = await import(program)
-  sendToParent(await run(request, () => import(url)), () => process.exit())
+  sendToParent({ answer: await run(request, () => import(url)) }, () => process.exit())
 })`
 
 /** Runs a program that loads a user's file in a child process, so that the file's output and timers stay out of the CLI. */
@@ -65,13 +70,16 @@ export async function runChild<Name extends keyof Programs>(
     child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => output?.destroy()))
 
   let answer: Programs[Name]['answer'] | undefined
-  onScriptMessage(child, (message: Programs[Name]['answer']) => {
-    answer ??= message
+  let ending: Ending | undefined
+  onScriptMessage(child, (message: { readonly answer?: Programs[Name]['answer']; readonly ending?: Ending }) => {
+    answer ??= message.answer
+    ending ??= message.ending
   })
   const program = new URL(name + extname(import.meta.filename), import.meta.url).href
   // If the child has ended before it reads this, its exit code tells why.
   child.send({ program, request, url }, () => {})
 
   const [code] = await once(child, 'close')
-  return { answer, code, hasTimedOut: child.killed }
+  const position = positionIn(ending?.stack)
+  return { answer, code, exitedAt: position === undefined ? '' : ` (at ${position})`, hasTimedOut: child.killed }
 }

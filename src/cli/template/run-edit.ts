@@ -40,7 +40,7 @@ export async function runEdit([file = '', ...more]: readonly string[], generated
  */
 async function runInChild(path: string, template: Template, { err, signal }: Io): Promise<EditAnswer> {
   const options = { url: pathToFileURL(path).href, loader: loadersOf(path)[0], signal, onStdout: err, onStderr: err }
-  const { answer, code, hasTimedOut } = await runChild('template-editor', { template }, options)
+  const { answer, code, exitedAt, hasTimedOut } = await runChild('template-editor', { template }, options)
   if (hasTimedOut) return { error: `It ${TOOK_TOO_LONG}` }
-  return answer ?? { error: `It ended with exit code ${code} before the edit had finished` }
+  return answer ?? { error: `It ended with exit code ${code} before the edit had finished${exitedAt}` }
 }

@@ -3,7 +3,7 @@ import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
 import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
-import { createProcessFunction, type ProcessFunction } from '../../testing/lambda/process-function.ts'
+import { createProcessFunction, type Printer, type ProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { Subscription } from '../../testing/type-router.ts'
 import { fallbackWarning, findWorkingLoader, loadersOf } from '../loader/loader.ts'
@@ -15,7 +15,9 @@ type Options = {
   readonly file: string
   readonly env: Readonly<Record<string, string>>
   readonly onLoad: (file: string) => void
-  readonly onOutput: (text: string, requestId?: string) => void
+  readonly onOutput: (text: string, requestId?: string, printer?: Printer) => void
+  /** Called if a process of the current code ends by itself between invocations. */
+  readonly onIdleEnd: (error: Error) => void
   readonly print: (text: string) => void
 }
 
@@ -29,18 +31,18 @@ type DevCode = {
    * gets that error before the other tries, which can take long.
    */
   readonly load: (onFirstError?: (error: unknown) => void) => Promise<Subscription>
-  /** Runs new invocations in new processes, with the same loader. */
-  readonly restart: () => void
 }
 
-export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
+export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, onIdleEnd, print }: Options): DevCode {
   const loaders = loadersOf(file)
   const [loader] = loaders
-  const functionOf = (nodeArgs: readonly string[], output = onOutput): ProcessFunction =>
-    createProcessFunction(
-      { module: resolve(file), env, nodeArgs, onOutput: output },
-      { perProcess: PER_PROCESS, onLoad },
+  const functionOf = (nodeArgs: readonly string[], output = onOutput): ProcessFunction => {
+    const own = createProcessFunction(
+      { module: resolve(file), env, nodeArgs },
+      { perProcess: PER_PROCESS, onLoad, onOutput: output, onIdleEnd: (error) => own === current && onIdleEnd(error) },
     )
+    return own
+  }
 
   let current = functionOf(loader)
   const shared = reloadingRunner(() => runnerOf<SqsEvent>(current, aws))
@@ -48,14 +50,10 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
   /** Aborted by the next load and by `stop`, after which this load must start no process. */
   let loading = new AbortController()
 
-  const restart = (): void => {
-    shared.reload()
-    alone.reload()
-  }
-
   const loadWith = (nodeArgs: readonly string[]): Promise<Subscription> => {
     current = functionOf(nodeArgs)
-    restart()
+    shared.reload()
+    alone.reload()
     return askConsumer(shared, aws.clock, 'reject')
   }
 
@@ -112,5 +110,5 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     kill: () => current.kill(),
     running: () => current.running(),
   }
-  return { processes, shared: { ...shared, stop }, alone, load, restart }
+  return { processes, shared: { ...shared, stop }, alone, load }
 }

@@ -31,14 +31,15 @@ const NOT_THE_USERS = /[\\/]node_modules[\\/]/
 /** Describes the error of a consumer's process: its message, its position in the user's code, and advice. */
 export function describeError(error: unknown): string {
   const message = thrownMessage(error)
-  const position = positionOf(Object(Object(error).cause ?? error))
+  // Only an error from a consumer's process has `childStack`.
+  const position = positionIn(Object(Object(error).cause ?? error).childStack)
   const isNamed = position === undefined || message.includes(position)
   return withAdvice(isNamed ? message : message.replace(/$/m, () => ` (at ${position})`))
 }
 
-/** Only an error from a consumer's process has `childStack`. */
-function positionOf({ childStack = '' }: { readonly childStack?: string }): string | undefined {
-  const [, where = '', line] = [...childStack.matchAll(POSITION)].find(([frame]) => !NOT_THE_USERS.test(frame)) ?? []
+/** Returns the first position in a stack that is in the user's code, such as `shop.ts:3:9`. */
+export function positionIn(stack = ''): string | undefined {
+  const [, where = '', line] = [...stack.matchAll(POSITION)].find(([frame]) => !NOT_THE_USERS.test(frame)) ?? []
   const path = where.startsWith('file:') ? fileURLToPath(where) : where
   return isAbsolute(path) ? `${relative('', path)}:${line}` : undefined
 }

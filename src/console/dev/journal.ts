@@ -1,12 +1,12 @@
-import { omitUndefined } from '../../base/members.ts'
+import { isText, omitUndefined } from '../../base/members.ts'
 import { readJson } from '../../event/read-json.ts'
 import { RESULT_LOGS } from '../../handler/result/result-logs.ts'
 import type { Committed, LocalReport, Reporter } from '../../handler/task/local-report.ts'
 import { type LedgerTable, readHandlerStates } from '../../ops/local/local-ledger.ts'
 import { type HandlerState, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
-import { isFailedStart } from '../../testing/lambda/failed-start.ts'
 import type { Invocation, Run } from '../../testing/lambda/function.ts'
+import type { Printer } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { Crash, HandlerRun } from '../views/api.ts'
 import { describeState } from '../views/describe-state.ts'
@@ -19,7 +19,7 @@ const MAX_OUTPUT = 50_000
 const NO_HANDLER = ''
 
 /** What the consumer has reported about one handler's calls for one event. */
-type Calls = { output: string; ms?: number; committed?: Committed; threwAfterCommit?: true }
+type Calls = { output: string; hasStarted?: true; ms?: number; committed?: Committed; threwAfterCommit?: true }
 
 /** What one invocation did with one event. */
 type Part = {
@@ -41,7 +41,7 @@ type Request = {
   readonly own: Part
   /** By event id. It includes `own`. */
   readonly parts: Map<string, Part>
-  /** The handler that has started last. An invocation runs one at a time, so the output is its. */
+  /** The handler that has started last. It gets the output whose origin is unknown. */
   current: { readonly part: Part; readonly handler: string }
   /** The handler that has sent a commit and is still running. */
   committer?: string | undefined
@@ -55,7 +55,7 @@ export type Journal = {
   /** Wraps the consumer's Lambda handler, so that each invocation's duration and outcome are recorded. */
   readonly observe: (run: Run<SqsEvent>) => Run<SqsEvent>
   /** Records and prints what the consumer's code has written to stdout or stderr. */
-  readonly addOutput: (text: string, requestId?: string) => void
+  readonly addOutput: (text: string, requestId?: string, printer?: Printer) => void
   /**
    * Returns an event's invocations, newest first. Omits those in which no handler ran because the event had to wait.
    */
@@ -63,8 +63,8 @@ export type Journal = {
   readonly receiptHandle: (id: string) => string | undefined
   /** Events whose last invocation crashed, or could not load the module. */
   readonly crashed: () => readonly string[]
-  /** The receipt handles of the messages that the consumer has returned to the queue. */
-  readonly returned: () => readonly string[]
+  /** Visits each message that the consumer has returned to the queue, or that a running invocation will return. */
+  readonly forEachReturned: (visit: (receiptHandle: string) => unknown) => void
   /** The crashes whose events have not run again since. The ledger learns of one only when its lease ends. */
   readonly crashes: () => Promise<readonly Crash[]>
 }
@@ -177,7 +177,7 @@ export function createJournal(
     // as crashed.
     const hasStarted = (row: HandlerState): boolean =>
       !(isRunning(row) && row.runs === 1) || row.name === (request.committer ?? row.name)
-    const isOwn = (row: HandlerState): boolean => calls.has(row.name) || !isShared?.(row)
+    const isOwn = (row: HandlerState): boolean => calls.get(row.name)?.hasStarted === true || !isShared?.(row)
     const rows = (await changedRows(part, failure === undefined)).filter(hasStarted).filter(isOwn)
 
     const handlers = rows.map((row) => {
@@ -190,14 +190,14 @@ export function createJournal(
     part.result = { ...part.result, handlers }
     for (const result of handlers) terminal.result(id, result.ms, result)
 
-    if (error === undefined || isFailedStart(failure?.error)) return
+    if (error === undefined) return
     const interrupted = rows.filter(isRunning).map((row) => ({ id, at: endedAt, error, row }))
     part.crashes = interrupted.length > 0 ? interrupted : [{ id, at: endedAt, error }]
   }
 
   const lastingCrashes = async (part: Part): Promise<readonly Crash[]> => {
     const versions = (await readHandlerStates(ledger, part.eventId)).map((row) => row.name + versionOf(row))
-    const isLatest = partsOf(part.eventId).find(({ result }) => result !== undefined) === part
+    const isLatest = partsOf(part.eventId)[0] === part
     const lasts = ({ row }: Crash): boolean => (row ? versions.includes(row.name + versionOf(row)) : isLatest)
     part.crashes = part.crashes?.filter(lasts) ?? []
     return part.crashes
@@ -205,9 +205,10 @@ export function createJournal(
 
   return {
     observe,
-    addOutput: (text, requestId = '') => {
+    addOutput: (text, requestId = '', printer) => {
       const request = requests.get(requestId)
-      const lines = text.split(/(?<=\n)/).filter((line) => request === undefined || addLine(request, line) !== 'result')
+      const isShown = (line: string): boolean => request === undefined || addLine(request, line, printer) !== 'result'
+      const lines = text.split(/(?<=\n)/).filter(isShown)
       if (lines.length > 0) terminal.print(lines.join(''))
     },
     runs: (id) => partsOf(id).flatMap(runOf),
@@ -216,9 +217,10 @@ export function createJournal(
       const last = new Map(allParts().map((part) => [part.eventId, part]))
       return [...last.values()].flatMap(({ eventId, result }) => (result?.error === undefined ? [] : [eventId]))
     },
-    returned: () => {
+    forEachReturned: (visit) => {
       const last = new Map([...requests.values()].map((request) => [request.own.eventId, request]))
-      return [...last.values()].flatMap(({ own, isReturned }) => (isReturned ? own.receiptHandle : []))
+      for (const [id, request] of last)
+        void Promise.allSettled([recording.get(id)]).then(() => request.isReturned && visit(request.own.receiptHandle))
     },
     crashes: async () => {
       const crashed = allParts().filter(({ crashes = [] }) => crashes.length > 0)
@@ -249,6 +251,7 @@ function addReport(request: Request, said: LocalReport, now: number): void {
     // What a wrapper has printed stands before the output of the first handler.
     if (current.handler === NO_HANDLER) calls.output = callsOf(own, NO_HANDLER).output + calls.output
     own.calls.delete(NO_HANDLER)
+    calls.hasStarted = true
     request.current = { part, handler: said.handler }
   }
   if ('committed' in said) calls.committed = said.committed
@@ -263,12 +266,15 @@ function addReport(request: Request, said: LocalReport, now: number): void {
  * Stores a line of output with its handler. Returns `result` if it is the JSON log entry in which the default logger
  * reports a handler's outcome. The terminal hides that entry, and prints a readable outcome instead.
  */
-function addLine({ parts, current }: Request, line: string): 'result' | 'other' {
+function addLine({ parts, current }: Request, line: string, printer: Printer | undefined): 'result' | 'other' {
   const json = line.startsWith('{') ? readJson(line) : undefined
   const logged = Object(json?.ok && json.value)
-  // A handler's outcome can be logged after the next handler has started.
+  // The consumer also logs about a handler that has ended, or that has not started, such as a parked one.
   const named = parts.get(logged.eventId)
-  const calls = named?.calls.get(logged.handler) ?? callsOf(current.part, current.handler)
+  const calls =
+    named !== undefined && isText(logged.handler) && logged.handler.includes('/')
+      ? callsOf(named, logged.handler)
+      : callsOf(parts.get(printer?.id ?? '') ?? current.part, printer?.handler ?? current.handler)
   calls.output = (calls.output + line).slice(-MAX_OUTPUT)
 
   // Recognize the default logger by its first four fields, so that lines from a custom logger are still printed.
@@ -280,6 +286,7 @@ function runOf({ at, calls, result }: Part): readonly HandlerRun[] {
   if (result === undefined || (result.handlers.length === 0 && result.error === undefined)) return []
 
   const handlers = result.handlers.map((one) => ({ ...one, output: calls.get(one.name)?.output ?? '' }))
-  const others = [...calls].filter(([name]) => !handlers.some((one) => one.name === name))
+  // This output stands under the first handler, so it must not have the lines of another one.
+  const others = [...calls].filter(([name]) => name === NO_HANDLER || handlers.length === 0)
   return [{ ...result, at, handlers, output: others.map(([, { output }]) => output).join('') }]
 }

@@ -17,7 +17,8 @@ import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
 import { createAppQueues } from './app-queues.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
-import { withAdvice } from './error-advice.ts'
+import { describeError } from './error-advice.ts'
+import { retryNow } from './retry-now.ts'
 import { sendNow } from './send-now.ts'
 import { startApp } from './start-app.ts'
 import { createTerminal } from './terminal.ts'
@@ -72,13 +73,14 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
   const aws = await startLocalAws({
     setEnv: false,
     tables,
-    onFunctionError: (name, error) =>
-      print(`${shownName(name)}: ${withAdvice(String((error as Error)?.message ?? error))}\n`),
+    onFunctionError: (name, error) => print(`${shownName(name)}: ${describeError(error)}\n`),
   })
 
   const addedLedgers: string[] = []
   ending.push(() => stopAws(aws, addedLedgers))
+  const stopping = new AbortController()
   const stop = async (): Promise<void> => {
+    stopping.abort()
     terminal.stop()
     for (const end of ending.splice(0).reverse()) await end()
   }
@@ -113,7 +115,16 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, variables, others, onLoad: watcher.add, gaps },
+          {
+            file,
+            name: nameOf(file, files),
+            ledgerTable,
+            variables,
+            others,
+            onLoad: watcher.add,
+            gaps,
+            stopped: stopping.signal,
+          },
           terminal,
         ),
       )
@@ -214,10 +225,8 @@ function consoleOf(
         router.unhandled().map(({ body, type = '' }) => ({ id: readDeadLetter({ Body: body }).id, type })),
       send: (event) => outbox.transact({ events: [event] }),
       sendNow: (id) => sendNow(checkSystem('dev', system), relay, id),
-      retry: async (id, handler) => void (await Promise.all(consumers.map(({ retry }) => retry(id, handler)))),
+      retry: (id, handler) => retryNow(checkSystem('dev', system), consumers, id, handler),
       crashes: async () => (await Promise.all(consumers.map(({ crashes }) => crashes()))).flat(),
-      notePause: async (name, isEnded) =>
-        void (await Promise.all(consumers.map(({ notePause }) => notePause(name, isEnded)))),
       system: () => ({ address: { ...address, dynamoEndpoint }, consumers: consumerSpecs(consumers) }),
     },
   }

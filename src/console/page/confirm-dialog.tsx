@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import { ActionButton } from './parts.tsx'
+import { ActionButton, ignoreHeldEnter } from './parts.tsx'
 
 type ConfirmDialogProps = {
   readonly question: string
@@ -26,11 +26,6 @@ export function ConfirmDialog(props: ConfirmDialogProps) {
 
   const submit = async (): Promise<void> => {
     if (reason.current?.reportValidity()) await confirm(reason.current.value.trim() || undefined)
-  }
-
-  // The Enter key that has opened the dialog may still be down.
-  const ignoreHeldEnter = (event: KeyboardEvent): void => {
-    if (event.repeat && event.key === 'Enter') event.preventDefault()
   }
 
   return (

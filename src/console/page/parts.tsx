@@ -7,7 +7,8 @@ import type { GroupRef } from '../../ops/find/find-event.ts'
 import { shellQuote } from '../../ops/format.ts'
 import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { mergeAlike } from '../../ops/unchecked.ts'
-import type { ConsoleInfo, EventLine } from '../views/api.ts'
+import type { ConsoleInfo } from '../views/api.ts'
+import { nameOf } from '../views/event-name.ts'
 import type { ApiState } from './api-client.ts'
 import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
 import { now } from './now.ts'
@@ -97,6 +98,11 @@ export function ErrorAlert({ text }: { readonly text: string | undefined }) {
 /** Renders a colored label for a state, such as "dead" or "retrying". */
 export function StateLabel({ name, text = name }: { readonly name: string; readonly text?: string | undefined }) {
   return <span class={`state ${name}`}>{text}</span>
+}
+
+/** For a form's `onKeyDown`. An Enter key that stays down would submit it again, or confirm the dialog that it has opened. */
+export function ignoreHeldEnter(event: KeyboardEvent): void {
+  if (event.repeat && event.key === 'Enter' && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault()
 }
 
 type ActionButtonProps = {
@@ -215,18 +221,7 @@ export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<
   return `/group?${new URLSearchParams({ source, group, ...more })}`
 }
 
-/** Returns an event's display name: its timer's name, its key, its group and sequence number, or else its id. */
-export function nameOf({
-  id,
-  timer,
-  key,
-  group,
-  sequence,
-}: PartialEventNames & Pick<EventLine, 'id' | 'timer'>): string {
-  if (timer !== undefined) return timer
-  if (key !== undefined && key !== id) return key
-  return group === undefined || sequence === undefined ? id : `${group} ${sequence}`
-}
+export { nameOf }
 
 /** Lists the things that could not be checked. */
 export function SkippedCheckNotes({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {

@@ -48,7 +48,7 @@ export function SetAside({ handler, again }: SetAsideProps) {
       )}
       {plan.value && (
         <ConfirmDialog
-          question={`Set ${lettersText(plan.value.planned, plan.value.counts)} aside?`}
+          question={`Set ${lettersText(plan.value.planned, plan.value.counts, plan.value.parked)} aside?`}
           action="Set aside"
           needsReason={false}
           confirm={confirm}

@@ -56,6 +56,8 @@ export type DevFile = {
   /** Set while the code loads. After `firstError`, it is started again. */
   readonly loading?: { readonly since: number; readonly firstError?: string }
   readonly error?: string
+  /** Why a process of the current code has ended while no invocation was running. */
+  readonly idleEnd?: string
 }
 
 /** The extra data and actions that the console has under `dev`. */
@@ -68,13 +70,11 @@ export type DevTools = {
   readonly send: (event: NewEvent) => Promise<CommitResult>
   /** Sends a scheduled event immediately. `id` is that of its outbox row. */
   readonly sendNow: (id: string) => Promise<void>
-  /** Runs a retrying or waiting event immediately, skipping the rest of its delay. */
+  /** Runs a retrying or waiting event immediately, skipping the rest of its delay. Rejects if it cannot run now. */
   readonly retry: (id: string, handler?: string) => Promise<void>
   readonly system: () => DevSystem
   /** The crashes whose events have not run again since. */
   readonly crashes: () => Promise<readonly Crash[]>
-  /** Makes a pause or its end take effect now. */
-  readonly notePause: (name: string, isEnded: boolean) => Promise<void>
 }
 
 /** The result of a redrive or discard. `ids` are the events that it took, or would take in a dry run. */

@@ -28,6 +28,13 @@ export function loadProblem({ file, error, loading }: DevFile, now: number): Roo
   )
 }
 
+/** Reports a process that has ended between invocations. Its file still takes events, in a new process. */
+export function idleEndLines({ file, idleEnd }: DevFile): readonly RootCause[] {
+  if (idleEnd === undefined) return []
+  const next = { advice: 'Look for work that nothing awaits. Fix the file, and save it.' }
+  return [{ mood: 'bad', text: `${file} has crashed while no handler was running. ${idleEnd}`, details: [], next }]
+}
+
 /** The banner's lines for crashes: one for each handler, and one for those that interrupted no handler. */
 export function crashLines(crashes: readonly Crash[]): readonly RootCause[] {
   return Array.from(
@@ -40,7 +47,7 @@ export function crashLines(crashes: readonly Crash[]): readonly RootCause[] {
         failure: { text: own[0]?.error ?? '', example: own[0]?.id ?? '' },
         ...earliest(own.map(({ at }) => ({ since: at }))),
         details: [],
-        next: name ? { screen: '/retries' } : { advice: 'Look at the output of dev.' },
+        next: name ? { screen: '/retries' } : { advice: 'Look at the output of dev. Save a source file to try again.' },
       }
     },
   )

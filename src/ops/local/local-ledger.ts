@@ -6,13 +6,14 @@ import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
 import { makeDue } from '../../ledger/operations/change-ledger-entry.ts'
+import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { type HandlerState, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { withPages } from '../map/with-pages.ts'
 import { scanLedger } from '../store/open-lists.ts'
 
 /* What `dev` reads from its local ledgers, and writes to them. */
 
-export type { LedgerTable }
+export { type LedgerTable, readPauseEnds }
 
 /** Reads an event's ledger rows, one for each handler that has started it. */
 export async function readHandlerStates(ledger: LedgerTable, id: string): Promise<readonly HandlerState[]> {

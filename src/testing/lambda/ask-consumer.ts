@@ -2,8 +2,9 @@ import type { Clock } from '../../base/clock.ts'
 import type { LocalReport } from '../../handler/task/local-report.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Subscription } from '../type-router.ts'
-import { isFailedStart } from './failed-start.ts'
+import { asFailedStart, isFailedStart } from './failed-start.ts'
 import { createFunction, describeFailure, type Runner } from './function.ts'
+import { isProcessEnd } from './process-end.ts'
 
 /**
  * Discovers which event types a consumer subscribes to, by invoking it with an empty SQS batch. Rejects if the function
@@ -24,6 +25,8 @@ export async function askConsumer(
   if (outcome.status === 'timeout' && takes === 'everything' && onTimeout === 'reject')
     throw new Error(`${EMPTY_BATCH}, and that call timed out. Check whether its start-up code waits for something.`)
   if (outcome.status !== 'error') return takes
+  // Start-up code that is not awaited can end the process after the module has loaded.
+  if (isProcessEnd(outcome.error)) throw asFailedStart(outcome.error)
   throw isFailedStart(outcome.error)
     ? outcome.error
     : new Error(describeFailedCall(describeFailure(outcome)), { cause: outcome.error })

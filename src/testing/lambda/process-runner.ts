@@ -1,14 +1,18 @@
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
 import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
+import { REPORT_ENDING } from './script-ending.ts'
 import { SEND_TO_PARENT } from './script-messages.ts'
 
 /**
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
- * request id. It also reports each loaded file to the parent process, which watches those files for changes.
+ * request id, and with the handler whose code has printed it. It also reports each loaded file to the parent process,
+ * which watches those files for changes, and why the process ends.
  *
  * Reporting ES modules needs `registerHooks`, so before Node.js 22.15 only CommonJS files are reported.
  */
 const FOR_DEV = `
+${REPORT_ENDING}
+describe = (error) => ({ message: describeThrown(error), childStack: String(error?.stack) })
 const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || sendToParent({ file })
 require('node:module').registerHooks?.({
   resolve: (specifier, context, next) => {
@@ -21,9 +25,9 @@ afterLoad = () => Object.keys(require.cache).forEach(tell)
 for (const stream of [process.stdout, process.stderr]) {
   const write = stream.write.bind(stream)
   stream.write = (chunk, ...more) => {
-    const requestId = request.getStore()
-    if (requestId === undefined) return write(chunk, ...more)
-    sendToParent({ requestId, output: Buffer.from(chunk).toString() }, more.find((one) => typeof one === 'function'))
+    const origin = request.getStore()
+    if (origin === undefined) return write(chunk, ...more)
+    sendToParent({ ...origin, output: Buffer.from(chunk).toString() }, more.find((one) => typeof one === 'function'))
     return true
   }
 }
@@ -38,9 +42,11 @@ ${SEND_TO_PARENT}
 const [url, name] = process.argv.slice(1)
 const request = new (require('node:async_hooks').AsyncLocalStorage)()
 let afterLoad
+let describe = (error) => ({ message: String(error?.message ?? error) })
+let suspected = 'start-up code'
 ${isDev ? FOR_DEV : ''}
 process.on('disconnect', () => process.exit(1))
-process.on('uncaughtExceptionMonitor', () => request.exit(() => console.error('Nothing has caught this error. Is an await missing in your handler?')))
+process.on('uncaughtExceptionMonitor', () => request.exit(() => console.error('Nothing has caught this error. Is an await missing in your ' + suspected + '?')))
 const imported = import(url)
 // Node.js keeps the position of an ES module's syntax error to itself, unless the error passes through a vm script.
 imported.catch((error) => {
@@ -73,17 +79,21 @@ const ready = (start) => {
 }
 loaded.then(() => ready('loaded'), () => ready('failed'))
 process.on('message', async ({ event, fields, requestId, deadline, scale, reporting }) => {
+  if (event?.Records?.length !== 0) suspected = 'handler'
   const now = () => scale.origin + (Date.now() - scale.origin) * scale.speed
   const context = {
     ...fields,
     getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
   }
-  if (reporting) context[Symbol.for('${REPORT_HOOK_KEY}')] = (report) => sendToParent({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
+  if (reporting) context[Symbol.for('${REPORT_HOOK_KEY}')] = (report) => {
+    if (report.started) request.enterWith({ requestId, printer: { id: report.id, handler: report.handler } })
+    sendToParent({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
+  }
   try {
     const handler = await loaded
-    sendToParent({ requestId, response: await request.run(requestId, handler, event, context) })
+    sendToParent({ requestId, response: await request.run({ requestId }, handler, event, context) })
   } catch (error) {
-    sendToParent({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error)${isDev ? ', childStack: String(error?.stack)' : ''} } })
+    sendToParent({ requestId, error: { name: error?.name ?? 'Error', ...describe(error) } })
   }
 })
 `

@@ -7,9 +7,9 @@ const SHIP = `on('order.placed', 'ship', () => {})`
 const GATE = `import { existsSync } from 'node:fs'; while (!existsSync('go')) await new Promise((done) => setTimeout(done, 50))`
 
 /** `dev` starts a failing file several times before it gives up, which is slow on a busy machine. */
-const ALL_STARTS_MS = 120_000
+export const ALL_STARTS_MS = 120_000
 
-const banner = (page: Page, mood: string, text: string | RegExp): Promise<void> =>
+export const banner = (page: Page, mood: string, text: string | RegExp): Promise<void> =>
   page.locator(`.verdict.${mood}`, { hasText: text }).waitFor()
 
 export async function saveBrokenCode(page: Page, folder: string): Promise<void> {

@@ -175,7 +175,7 @@ export async function useFormsOnce(page: Page, folder: string): Promise<void> {
 }
 
 /** Runs the command in a shell that knows nothing of `dev`. Its "AWS" is a closed port on this machine. */
-function paste(line: string, cwd: string): Promise<{ readonly code: unknown; readonly said: string }> {
+export function paste(line: string, cwd: string): Promise<{ readonly code: unknown; readonly said: string }> {
   const [, , ...args] = line.split(' ')
   return new Promise((resolve) =>
     execFile(process.execPath, [join(ROOT, 'dist/cli.mjs'), ...args], { cwd }, (error, out, err) =>

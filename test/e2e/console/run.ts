@@ -8,6 +8,7 @@ import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { hideTab, leadToLog, repairMapping } from './banner.ts'
 import { crashProcess, saveBrokenCode, startBrokenCode } from './broken-code.ts'
+import { findPartOfName, placeLogLines, resumeByCommand, retryWhilePaused, sendWithEnter } from './everyday-actions.ts'
 import {
   confirmMoreLosses,
   copyOneCard,
@@ -18,6 +19,7 @@ import {
   takeOneHandler,
   useFormsOnce,
 } from './exact-actions.ts'
+import { explainExits, fixStartUp } from './failed-starts.ts'
 import { keepLoss } from './kept-loss.ts'
 import { DESK, ROOT, say } from './kit.ts'
 import { followEveryLink } from './large-table.ts'
@@ -86,6 +88,13 @@ const SCENES = [
   saveBrokenCode,
   startBrokenCode,
   crashProcess,
+  fixStartUp,
+  explainExits,
+  findPartOfName,
+  resumeByCommand,
+  retryWhilePaused,
+  placeLogLines,
+  sendWithEnter,
   pauseHandler,
   pauseOneConsumer,
   showDeployedPause,

@@ -8,7 +8,8 @@ import { serveShop } from './deployed.ts'
 import { examine, open, openShop, press, say, send, shows, start, stop } from './kit.ts'
 
 const figure = (page: Page, text: RegExp): Promise<void> => page.locator('.figure', { hasText: text }).waitFor()
-const handling = (page: Page, name: string) => page.locator('.handling', { hasText: name })
+export const handling = (page: Page, name: string) =>
+  page.locator('.handling', { has: page.locator('.line .name', { hasText: name }) })
 
 export async function pauseHandler(page: Page, folder: string): Promise<void> {
   await using shop = await openShop(
@@ -82,7 +83,7 @@ const NAMED = [
   { key: 'unpaid/12', deliverAt: TOMORROW },
 ]
 
-async function search(page: Page, text: string, expected: string): Promise<void> {
+export async function search(page: Page, text: string, expected: string): Promise<void> {
   await page.getByRole('searchbox').fill(text)
   await press(page, 'Search')
   await page.waitForFunction(

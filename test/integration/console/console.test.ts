@@ -25,7 +25,6 @@ beforeAll(async () => {
     files: () => [],
     unhandled: () => [],
     crashes: async () => [],
-    notePause: async () => {},
     system: () => expect.unreachable(),
     send: async (event: typeof EVENT) => void (await outbox.transact({ events: [event] })),
     retry: async () => {},
@@ -159,6 +158,10 @@ it.each([
     'for a table of --table',
   ],
   ['a folder in place of a file', ['src'], 'There is no file src'],
+  ['a short table name', ['package.json', '--table', 'fx=id'], 'DynamoDB needs at least three characters'],
+  ['a table name with a space', ['package.json', '--table', 'my shop=id'], 'only letters, digits'],
+  ['a short index name', ['package.json', '--table', 'shop=pk', '--index', 'shop/g1=day'], 'at least three'],
+  ['a short local index name', ['package.json', '--table', 'shop=a,b', '--local-index', 'shop/l=c'], 'at least three'],
   ['a --table without a partition key', ['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
   [
     'an app command that follows --table without `--`',

@@ -159,6 +159,7 @@ it('`dev` names only a file that is still loading after 15 seconds', async () =>
       env: {},
       onLoad: () => {},
       onOutput: () => {},
+      onIdleEnd: () => {},
       print: (text) => printed.push(text),
     })
     onTestFinished(code.shared.stop)

@@ -4,7 +4,7 @@ import type { CommitResult } from '../../../transaction/commit.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import { fetchApi, postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
-import { ActionButton, eventAddress } from '../parts.tsx'
+import { ActionButton, eventAddress, ignoreHeldEnter } from '../parts.tsx'
 import { type Draft, draftOf, typedFields } from './draft.ts'
 
 const FIELDS = ['type', 'source', 'key', 'group'] as const
@@ -105,7 +105,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
           </fieldset>
         )}
       </TruncatedList>
-      <form ref={form} class="send" onFocusIn={use} onSubmit={(event) => event.preventDefault()}>
+      <form ref={form} class="send" onFocusIn={use} onKeyDown={ignoreHeldEnter}>
         <label>
           type <input name="type" required list="types" onChange={leaveType} />
         </label>
@@ -134,7 +134,9 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
           )}
         </div>
         <div class="whole primary">
-          <ActionButton run={send}>Send</ActionButton>{' '}
+          <ActionButton type="submit" run={send}>
+            Send
+          </ActionButton>{' '}
           <output>
             {sent.value && (
               <>

@@ -304,7 +304,13 @@ it.each<[string, string, string | Buffer | undefined, string, ...string[]]>([
     'throw new Error("no secret")',
     'could not be loaded: no secret. If it has start-up code',
   ],
-  ['the consumer file calls process.exit', 'a file that exits', 'process.exit(3)', 'it ended with exit code 3'],
+  ['the consumer file calls process.exit', 'a file that exits', 'process.exit(3)', 'it ended with exit code 3 (at '],
+  [
+    'the consumer file logs a message and exits',
+    'a file that logs why it exits',
+    'console.log("Set MAIL_TO"); process.exit(1)',
+    'It printed:\nSet MAIL_TO',
+  ],
   [
     "the consumer file's zod schema rejects the environment variables",
     'a file whose zod schema rejects the environment',
