@@ -147,7 +147,7 @@ it('after a rollback is undone, `redrive` and `replay --missing` deliver the eve
   const { runs, handler } = createHandlers()
   const older = [handler('pay')]
   const newer = [...older, handler('send-confirmation'), handler('track', 'parcel.lost')]
-  const drill = await open('roll-back', newer)
+  const drill = await open('roll-back', newer, { '--force': '--force --yes' })
   await drill.write({ key: 'before' })
   await drill.run()
   await drill.write({ type: 'parcel.lost', key: 'queued' })
@@ -161,7 +161,7 @@ it('after a rollback is undone, `redrive` and `replay --missing` deliver the eve
   await drill.run(MINUTE)
   expect(runs.splice(0).sort()).toEqual(['pay before', 'pay during', 'send-confirmation before'])
 
-  for (const command of ['redrive --handler shop/-', 'redrive --handler relay', 'replay --missing'])
+  for (const command of ['redrive --handler shop/send-confirmation --handler', 'verify', 'replay --missing'])
     await drill.next(command)
   await drill.run(MINUTE)
   expect(runs.sort()).toEqual(['send-confirmation during', 'track in-the-table', 'track queued'])

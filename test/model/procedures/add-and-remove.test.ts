@@ -52,10 +52,10 @@ async function rollBack(seed: number, from: 'deployedAt' | 'rolledBackAt') {
   await shop.deploy(newer, { orders: 4 })
   const page = await shop.read(`${PAGE}#roll-back`, {
     'redrive --handler': 'redrive --out-of-order --handler',
+    '--missing': '--missing --out-of-order',
     '2h': new Date({ deployedAt, rolledBackAt }[from]).toISOString(),
   })
-  await page.confirm('redrive --handler shop/-')
-  expect((await page.confirm('redrive --handler relay')).words).toContain('1 dead letter redriven')
+  expect((await page.confirm('redrive --handler shop/send-confirmation --handler')).words).toContain('relay redriven')
   page.says('Wait three minutes')
   await shop.pass(3 * MINUTE, 1)
   await page.next('replay')
@@ -97,7 +97,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     shop.fix()
     await shop.type('redrive --all --yes')
     await shop.pass(6 * MINUTE)
-    for (const flags of ['shop/index', 'shop/count --missing']) {
+    for (const flags of ['shop/index', 'shop/count --missing --out-of-order']) {
       const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': `${flags} --yes` })
       page.says('If it leaves out pending events, run it again')
       for (let tries = 0; tries < 5 && /\d pending/.test((await page.peek('replay', 'any')).words); tries++)

@@ -23,7 +23,6 @@ it('the dry run for missed events names the group of a keyed event only with --j
   await release(shop, [shop.app.confirm(), shop.app.handler('order.placed', 'send-confirmation')])
 
   const page = await shop.read(`${PAGE}#send-missed-events`)
-  page.says('With `--json`, it lists the groups')
   const { out } = await page.peek('replay')
   expect(out).toContain(idOf(shop, 'missed'))
   expect(out).not.toContain('customer-9')
@@ -80,21 +79,18 @@ describe('a handler has paid and then thrown, two days before the recovery from 
     shop.fix()
     await release(shop, [pay])
 
-    const page = await shop.read(`${PAGE}#roll-back`, {
-      '2h': deployedAt,
-      'redrive --handler': 'redrive --out-of-order --handler',
-    })
+    const page = await shop.read(`${PAGE}#roll-back`, { '2h': deployedAt })
     const list = 'discard --handler shop/send-confirmation --retrying --reason "already done"'
-    page.says(`the dry run of \`${list}\` lists them`)
+    page.says(`the dry run of \`${list}\` lists these events`)
     page.says("Use the handler's own name, even if the event is also a dead letter under `shop/-`")
     const begun = idOf(shop, 'begun')
     const listed = await page.type(list)
     expect(listed.out).toContain(begun)
     expect(listed.out).not.toContain(idOf(shop, 'missed'))
     if (discardsUnder) await page.type(`discard ${begun} --handler ${discardsUnder} --retrying --reason paid --yes`)
-    await page.confirm('redrive --handler shop/-')
-    await page.confirm('redrive --handler relay')
+    await page.confirm('redrive --handler shop/send-confirmation --handler')
     await shop.pass(3 * MINUTE)
+    await page.confirm('verify')
     await page.next('replay')
     const { twice: _, ...rest } = await shop.finish()
     expect(rest).toEqual({})
@@ -141,7 +137,7 @@ describe.each([
     } else await release(shop, newer, { overlapMs: 20 * MINUTE, orders: 8 })
     shop.traffic.isOn = false
     await shop.pass(3 * MINUTE)
-    const page = await shop.read(`${PAGE}#${section}`, { '2h': deployedAt })
+    const page = await shop.read(`${PAGE}#${section}`, { '2h': deployedAt, '--missing': '--missing --out-of-order' })
     page.says(advice)
     page.says('leave out a handler whose work the older version did elsewhere')
     return { shop, page }

@@ -1,16 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { createOutbox } from '../../../src/outbox/create-outbox.ts'
-import { runWorker } from '../../../src/worker/index.ts'
 import { MINUTE } from '../../support/durations.ts'
-import { REGION, silent } from '../simulator/simulator.ts'
-import { asOnAws } from '../simulator/site.ts'
-import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
-import type { Order } from './harness/stack.ts'
+import { openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openWorkerShop, WORKER_FLAGS } from './worker-shop.ts'
 
 const SECTION = 'guides/changes.md#rename-a-handler'
 
-/** Steps 2 to 5, as a canary deployment. */
+/** All steps, as a canary deployment. */
 async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
   const { handlers: old = [] } = shop.stack().consumers['shop'] ?? {}
   const handlers = old.map((one) => (one.name === name ? shop.app[name]('send-confirmation') : one))
@@ -24,14 +19,14 @@ async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
   })
 }
 
-/** Steps 3 to 5. */
+/** Steps 2 to 4. */
 async function moveEvents(shop: Shop, names: Record<string, string> = {}, retryMs = 10 * MINUTE): Promise<void> {
   const page = await shop.read(SECTION, names)
   await page.confirm('redrive --handler shop/confirm --as')
   page.says('when its retry is due')
   await shop.pass(retryMs, 0)
   await page.confirm('redrive --handler shop/send-confirmation')
-  page.says('Once the new name has handled those events')
+  page.says('First let the new name handle them')
   await shop.pass(retryMs, 0)
   await page.next('discard')
 }
@@ -54,29 +49,10 @@ describe.each(SEEDS)('seed %i', (seed) => {
   })
 
   it("a worker's handler is renamed while old and new workers overlap", async () => {
-    const shop = openShop(seed, () => ({ produce }))
-    const { app, simulator } = shop
-    const connect = (role: 'writer' | 'consumer') => {
-      const process = simulator.spawn(role)
-      return { client: simulator.dynamo.clientFor(process), clock: process.clock, tableName: 'outbox' }
-    }
-    async function produce(order: Order): Promise<void> {
-      const outbox = createOutbox({ ...connect('writer'), delivery: 'worker' })
-      await outbox.transact({ events: [eventOf('order.placed', order, { source: 'jobs' })] })
-      for (const effect of ['confirm', 'print']) shop.record.owed.add(`${effect} ${order.name}`)
-    }
-    const start = (name: string) => {
-      const stop = new AbortController()
-      const table = connect('consumer')
-      const ledger = asOnAws(createLedger({ ...table, tableName: 'ledger' }))
-      const handlers = [app.confirm(name, { backoff: { firstSeconds: 40 } }), app.handler('order.placed', 'print')]
-      const options = { name: 'jobs', source: 'jobs', region: REGION, logger: silent, signal: stop.signal }
-      const running = runWorker({ ...table, ...options, ledger, handlers })
-      return async () => {
-        stop.abort()
-        await running
-      }
-    }
+    const { shop, start: startWorker } = openWorkerShop(seed, ['confirm', 'print'])
+    const { app } = shop
+    const start = (name: string) =>
+      startWorker([app.confirm(name, { backoff: { firstSeconds: 40 } }), app.handler('order.placed', 'print')])
 
     const stopOld = start('confirm')
     app.refused.add('print unprinted').add('confirm dead')
@@ -88,12 +64,11 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.perform(stopOld)
     shop.fix()
 
-    const where = '--worker-source jobs --ledger-table ledger'
-    await moveEvents(shop, { 'shop/': 'jobs/', '--handler': `${where} --handler` }, MINUTE)
-    await shop.type(`redrive ${where} --handler jobs/print --yes`)
+    await moveEvents(shop, { 'shop/': 'jobs/', '--handler': `${WORKER_FLAGS} --handler` }, MINUTE)
+    await shop.type(`redrive ${WORKER_FLAGS} --handler jobs/print --yes`)
     shop.traffic.isOn = false
     await shop.pass(30_000)
-    await shop.type(`status ${where}`)
+    await shop.type(`status ${WORKER_FLAGS}`)
     await shop.perform(stopNew)
     expect(await shop.audit()).toEqual({})
   })

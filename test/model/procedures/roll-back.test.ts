@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { DAY, MINUTE } from '../../support/durations.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
 import { untilSent } from './harness/incidents.ts'
 import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { DeployedConsumer } from './harness/stack.ts'
+import { openWorkerShop, WORKER_FLAGS } from './worker-shop.ts'
 
 const [SEED = 1] = SEEDS
 const BRIEFLY = { orders: 2 }
@@ -25,12 +26,95 @@ async function rollBackConsumer(shop: Shop, again: Partial<DeployedConsumer>, me
 
   await shop.deploy({ consumers: { mail: { ...mail, ...again } } }, BRIEFLY)
   await shop.place('a')
-  const page = await shop.read('guides/changes.md#roll-back', { 'shop/send': 'mail/send', '2h': deployedAt })
-  await page.confirm('redrive --handler shop/-')
-  await page.confirm('redrive --handler relay')
+  const page = await shop.read('guides/changes.md#roll-back', {
+    'shop/send': 'mail/send',
+    '2h': deployedAt,
+    '--missing': '--missing --out-of-order',
+  })
+  await page.confirm('redrive --handler shop/send-confirmation --handler')
   await shop.pass(3 * MINUTE, 1)
   return page
 }
+
+describe.each(SEEDS)('a new handler throws, and is rolled back for hours (seed %i)', (seed) => {
+  type Receiver = {
+    readonly deploy: (hasSurvey: boolean) => Promise<void>
+    /** Lets hours pass without orders. */
+    readonly idle: () => Promise<void>
+    readonly names?: Readonly<Record<string, string>>
+    readonly flags?: string
+  }
+
+  async function recover(shop: Shop, { deploy, idle, names, flags = '' }: Receiver): Promise<void> {
+    const hasRun = (text: string): boolean => shop.record.effects.some((effect) => effect.text === text)
+    const place = async (name: string): Promise<void> => {
+      await shop.place('a', name)
+      shop.record.owed.add(`survey ${name}`)
+      await shop.pass(MINUTE, 0)
+    }
+    shop.traffic.isOn = false
+    await deploy(false)
+    await shop.place('a')
+    await shop.pass(3 * MINUTE, 0)
+    await deploy(true)
+    shop.app.refused.add('survey thrown')
+    for (const name of ['thrown', 'parked']) await place(name)
+    await deploy(false)
+    await idle()
+    await place('held')
+    expect(hasRun('charge held')).toBe(false)
+
+    const { words } = await shop.type(`status ${flags}`, 1)
+    expect(words).toContain('/send-confirmation is awaited')
+    expect(words).toContain('/send-confirmation --set-aside')
+    expect(words).not.toContain('dynamodb-outbox discard')
+    expect((await shop.type(`redrive --all --yes ${flags}`, 1)).words).toContain('its handler is no longer deployed')
+
+    const page = await shop.read('guides/changes.md#roll-back', names)
+    await page.confirm('redrive --handler shop/send-confirmation --set-aside')
+    await place('missed')
+    expect([hasRun('charge held'), hasRun('charge missed')]).toEqual([true, true])
+    expect((await shop.type(`verify --after-seconds 0 ${flags}`, 1)).words).toContain('is awaited')
+
+    shop.fix()
+    await deploy(true)
+    await page.confirm('redrive --handler shop/send-confirmation --handler')
+    await shop.pass(MINUTE, 0)
+    await page.confirm('verify')
+    await shop.pass(MINUTE, 0)
+  }
+
+  const surveyOf = ({ app }: Shop) => app.handler('order.placed', 'send-confirmation', { effect: 'survey' })
+
+  it('in a consumer, the groups go on, and the handler ends with each event, in order', async () => {
+    const shop = openShop(seed)
+    const { handlers: older = [] } = shop.stack().consumers['shop'] ?? {}
+    const deploy = (hasSurvey: boolean): Promise<void> =>
+      shop.deploy({ consumers: { shop: { handlers: hasSurvey ? [...older, surveyOf(shop)] : older } } }, QUIETLY)
+    await recover(shop, { deploy, idle: () => shop.pass(3 * HOUR, 0) })
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('so it does in a worker', async () => {
+    const { shop, start } = openWorkerShop(seed, ['charge'])
+    let stop = async (): Promise<void> => {}
+    const deploy = async (hasSurvey: boolean): Promise<void> => {
+      await shop.perform(stop)
+      stop = start([shop.app.handler('order.placed', 'charge'), ...(hasSurvey ? [surveyOf(shop)] : [])])
+      await shop.pass(15_000, 0)
+    }
+    const idle = async (): Promise<void> => {
+      await shop.perform(stop)
+      await shop.pass(3 * HOUR, 0)
+      await deploy(false)
+    }
+    const names = { 'shop/': 'jobs/', 'redrive ': `redrive ${WORKER_FLAGS} `, 'verify ': `verify ${WORKER_FLAGS} ` }
+    await recover(shop, { deploy, idle, names, flags: WORKER_FLAGS })
+    await shop.type(`status ${WORKER_FLAGS}`)
+    await shop.perform(stop)
+    expect(await shop.audit()).toEqual({})
+  })
+})
 
 describe('a rollback has removed a consumer', () => {
   const RETAINED = { ledgerTable: 'mail-ledger' }
@@ -46,12 +130,11 @@ describe('a rollback has removed a consumer', () => {
     expect(rest).toEqual({})
   })
 
-  it('with a new ledger, the dry run warns, and the replay repeats what it had handled', async () => {
+  it('with a new ledger, the replay says so, and repeats nothing', async () => {
     const shop = openShop(SEED)
     const page = await rollBackConsumer(shop, {})
-    expect((await page.peek('replay')).words).toMatch(/mail-v2-ledger was created .* is younger than \d+ events/)
-    await page.next('replay')
-    expect((await shop.finish()).twice).toContain('survey handled')
+    expect((await page.next('replay', 1)).words).toMatch(/mail-v2-ledger was created .* is younger than \d+ events/)
+    expect((await shop.finish()).twice).toBeUndefined()
   })
 
   it.each([

@@ -61,7 +61,7 @@ describe('a handler is renamed, and one of another type keeps the old name', () 
     const id = idOf(shop, 'dead')
     const page = await shop.read(SECTION, { redrive: `redrive ${id}`, discard: 'discard --type order.placed' })
     const list = 'dead-letters --each --handler shop/confirm --type order.placed'
-    page.says(`\`${list}\`, and put their ids after \`redrive\` in step 3`)
+    page.says(`\`${list}\`, and put their ids after \`redrive\` in step 2`)
     const { out } = await page.type(list, 1)
     expect(out).toContain(id)
     expect(out).not.toContain(idOf(shop, 'namesake'))
@@ -82,7 +82,7 @@ describe('a handler is renamed, and one of another type keeps the old name', () 
   })
 })
 
-it('after a rollback, a handler gets the events of its added type, and a renamed one needs no replay', async () => {
+it('after a rollback, a handler gets the events of its added type, and a renamed one repeats none', async () => {
   const shop = openShop(SEED)
   const { app } = shop
   const older = [app.confirm(), app.remind()]
@@ -92,7 +92,7 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   await shop.type('redrive --all --yes')
   await waitForStatus(shop, () => true)
   const names = {
-    'shop/send-confirmation': 'shop/remind --type order.placed',
+    'shop/send-confirmation': 'shop/remind --force --out-of-order',
     '2h': new Date(shop.now()).toISOString(),
   }
   shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
@@ -103,8 +103,8 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   await shop.place('a')
   await shop.pass(3 * MINUTE, 1)
   const page = await shop.read(`${PAGE}#roll-back`, names)
+  expect((await page.confirm('verify')).words).toContain('shop/remind did not get')
   page.says('leave out a handler whose work the older version did elsewhere')
-  page.says('repeat step 4 for that handler, with `--type`')
   await page.next('replay')
   const { late, ...rest } = await shop.finish()
   expect(kindsOf(late)).toEqual(['survey'])
