@@ -73,7 +73,13 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
     (event.life === undefined || row.round >= event.life) &&
     (row.event?.source ?? source) === source
   const rows = read.flatMap((row) => (row !== undefined && isOfEvent(row) ? row : []))
-  return decide({ task, claim, byVersion, rows, now: clock.now(), random: clock.random })
+  const verdict = decide({ task, claim, byVersion, rows, now: clock.now(), random: clock.random })
+  if (verdict.status !== 'run' || !verdict.abandoned?.some(isClaimed)) return verdict
+
+  // The lease of such a row has expired, but its process may only be frozen, and could still commit.
+  const fenced = await readInTime(clock, task, versions.fenceRows(verdict.abandoned))
+  if (fenced === 'changed') return { status: 'wait', due: clock.now() + CONTENDED_MS }
+  return 'status' in fenced ? fenced : { status: 'run', abandoned: fenced }
 }
 
 /** Rule 1. A row has no `version` if its first message named this handler, as that of `redrive --as` does. */

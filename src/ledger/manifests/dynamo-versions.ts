@@ -7,6 +7,7 @@ import type { LedgerKey, LedgerRow } from '../format/ledger-row.ts'
 import { REFRESH_MS, type ReadAlong } from '../pauses/dynamo-pauses.ts'
 import { readItems, readRows } from '../store/dynamo-reads.ts'
 import { toSeconds, toUpdate, transact } from '../store/dynamo-transactions.ts'
+import { changeRow } from '../store/letter-parts.ts'
 import { type LedgerUnavailable, unavailable, wasDenied } from '../store/unavailable.ts'
 import {
   afterTakeover,
@@ -41,6 +42,8 @@ export type VersionWatch = {
   /** The takeover in progress. It never rejects. */
   readonly writing: () => Promise<void> | undefined
   readonly readRows: (keys: readonly LedgerKey[]) => Promise<readonly (LedgerRow | undefined)[] | LedgerUnavailable>
+  /** Gives all rows a new fencing token, unless one has changed. Returns them as they are then. */
+  readonly fenceRows: (rows: readonly LedgerRow[]) => Promise<readonly LedgerRow[] | 'changed' | LedgerUnavailable>
   /** Marks an unfinished row as moved to the name `movedTo`, unless it has changed. Rejects if the request fails. */
   readonly closeRow: (row: LedgerRow, movedTo: string) => Promise<unknown>
 }
@@ -180,6 +183,12 @@ function createWatch(table: LedgerTable, readAlong: ReadAlong, options: WatchOpt
     },
     writing: () => writing,
     readRows: (keys) => readRows(table, keys).catch(unavailable),
+    fenceRows: (rows) => {
+      const token = clock.id()
+      const changes = rows.map((row) => changeRow({ ...row, row }, { token }))
+      const fenced = rows.map((row) => ({ ...row, token }))
+      return transact(table, changes).then((isWritten) => (isWritten ? fenced : 'changed'), unavailable)
+    },
     closeRow: (row, movedTo) =>
       transact(table, toClosed({ ...row, row }, { as: 'moved', now: clock.now(), set: { movedTo } })),
   }

@@ -68,7 +68,7 @@ export function openDeployments({ runner, first, handler, ...more }: Options) {
     act: (_: Run): unknown => undefined,
     /**
      * From now on, new invocations take turns among these versions. One worker starts for each, and the workers of
-     * other versions are killed.
+     * other versions are killed, unless they are frozen.
      */
     deploy: (...versions: (readonly HandlerSpec[])[]): void => {
       live = versions
@@ -76,7 +76,8 @@ export function openDeployments({ runner, first, handler, ...more }: Options) {
       const workers = [...versionOf].filter(([process]) => process.isAlive())
       const stays = versions.length > 1 ? workers.find(([, version]) => version === versions[0]) : undefined
       starts = stays === undefined ? 0 : 1
-      for (const [process] of workers) if (process !== stays?.[0]) process.kill('by a deployment')
+      for (const [process] of workers)
+        if (process !== stays?.[0] && !process.isFrozen()) process.kill('by a deployment')
     },
     deadLetterQueue: site.deadLetters,
     /** Delivers an event to a consumer once more, as the relay does after a lost response. */

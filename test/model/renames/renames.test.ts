@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { discard, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { RUNNERS } from '../simulator/site.ts'
-import { type Deployments, type HandlerSpec, openDeployments } from './deployments.ts'
+import { type Deployments, type HandlerSpec, openDeployments, type Run } from './deployments.ts'
 
 const SOON = 5 * MINUTE
 
@@ -120,6 +120,32 @@ describe.each(RUNNERS)('a %s', (runner) => {
       await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/book-load' }, as: 'c/book' }))
       await site.pass(SOON)
       expect(site.effects).toEqual(['book g1', 'book g2'])
+      await expectNoAlarm(site)
+    })
+
+    it('does not let a frozen process of the old name commit after the redrive', async () => {
+      const site = openDeployments({ runner, first: ['book'] })
+      site.write()
+      await site.pass(MINUTE)
+      let frozen: Run['process'] | undefined
+      site.act = ({ name, process }) => {
+        if (name !== 'book') return undefined
+        frozen = process
+        site.scheduler.in(0, () => process.freeze(site.scheduler.now() + HOUR))
+        return process.clock.sleep(1)
+      }
+      site.write()
+      await site.until(() => frozen !== undefined, MINUTE)
+      site.act = ({ process }) => {
+        frozen?.thaw()
+        return process.clock.sleep(5000)
+      }
+      site.deploy(['book-load:book'])
+      await site.pass(10 * MINUTE)
+
+      await site.redriveAll()
+      await site.pass(SOON)
+      expect(site.effects).toEqual(['book k1', 'book k2'])
       await expectNoAlarm(site)
     })
 
