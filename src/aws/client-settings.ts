@@ -34,6 +34,7 @@ export type CutOff = (request: ClientRequest) => () => Error | undefined
 
 type ClientSettings = {
   readonly maxAttempts: number
+  readonly cacheMiddleware: boolean
   readonly requestHandler: { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpsAgent }
 }
 
@@ -50,6 +51,9 @@ export function clientSettings(
   return {
     ...sdkDefaults(),
     maxAttempts: 2,
+    // The SDK then builds the middleware of each command once, for calls without options. So middleware must be added
+    // before a client's first call.
+    cacheMiddleware: true,
     requestHandler: {
       httpAgent: withSocketTimeouts(new PlainAgent(POOL), requestMs, cutOff),
       httpsAgent: withSocketTimeouts(createHttpsAgent(POOL), requestMs, cutOff),

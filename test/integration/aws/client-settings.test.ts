@@ -59,6 +59,22 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
+it('the default client builds its middleware once, and a spy on the SDK still sees each call', async () => {
+  const { answer } = await startEndpoint()
+  const client = createDynamoClient()
+  const list = (Limit: number) => client.send(new ListTablesCommand({ Limit }))
+  await Promise.all([list(1), answer()])
+
+  const builds = vi.spyOn(ListTablesCommand.prototype, 'resolveMiddleware')
+  const calls = vi.spyOn(DynamoDBClient.prototype, 'send')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const [requests] = await Promise.all([answer(3), list(2), list(3), list(4)])
+
+  expect(requests.map(({ body }) => JSON.parse(body).Limit).sort()).toEqual([2, 3, 4])
+  expect(calls).toHaveBeenCalledTimes(3)
+  expect(builds).not.toHaveBeenCalled()
+})
+
 it.each(CLIENTS)('with %s, `transact` recovers from silently dropped TCP connections', async (_, own) => {
   const { answer, drop, seen } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
