@@ -2,7 +2,7 @@ import { systemClock } from '../../base/clock.ts'
 import { issuePath } from '../define-event.ts'
 import type { StandardSchema } from '../standard-schema.ts'
 import { differences } from './compare.ts'
-import { type Edit, edited, nonsense, opposite, remove } from './edits.ts'
+import { type Edit, edited, nonsense, opposite, remove, similar } from './edits.ts'
 import { type Place, pathsTo } from './places.ts'
 
 /** Data to run a schema on, and the output of its first run. All trials of one event share `runs`. */
@@ -56,7 +56,11 @@ export async function passing(trial: Trial, places: Place[], edit: Edit, test: t
 
   // If a place is blamed without being edited, the schema moves values, and blame means nothing.
   const open = second && blamed.map(blame(second, scope)).includes('blamed') ? places : rest
-  if (scope === 'item' && open.length > MAX_SINGLE_ITEMS) return []
+  if (scope === 'item' && open.length > MAX_SINGLE_ITEMS) {
+    // The issues name no item. With values that the schema accepts, the output shows which items need theirs.
+    const { rest: unused = [] } = Object.groupBy(open, blame(await run(trial, open, similar), scope))
+    return unused.length > 0 && unused.length < open.length && test(await run(trial, unused, edit)) ? unused : []
+  }
   const passed: Place[][] = []
   for (const part of Map.groupBy(open, (place) => (scope === 'item' ? place : place.column)).values())
     passed.push(await passing(trial, part, edit, test))

@@ -450,6 +450,14 @@ describe('the number of runs of a schema', () => {
     expect(await storedOrRefused(texts, list((n) => (n === 77 ? 1 : ' a'))(300))).toEqual(ignores('data[…]'))
   })
 
+  it('is enough to find it in a plain union, whose issues name no item', async () => {
+    const card = z.object({ kind: z.literal('card'), pin: z.string() }).transform(({ pin }) => ({ code: pin }))
+    const schema = inUnion(z.array(z.union([card, z.object({ kind: z.literal('cash') })])))
+    const cards = list(() => ({ kind: 'card', pin: '1' }))(30)
+    expect(await storedOrRefused(schema, [...cards, { kind: 'cash', pin: 'SECRET' }])).toEqual(ignores('data[…].pin'))
+    expect(await storedOrRefused(schema, [...cards, { kind: 'cash' }])).toEqual([...cards, { kind: 'cash' }])
+  })
+
   it('is limited', async () => {
     const names = list((n) => 'x'.repeat(n + 1))(33) as string[]
     const wide = (value: unknown) => Object.fromEntries(names.map((name) => [name, value]))
