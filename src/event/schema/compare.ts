@@ -26,8 +26,10 @@ export function agrees(data: unknown, output: unknown): boolean {
   if (Array.isArray(data)) return data.every((item, n) => agrees(item, (output as unknown[])[n]))
   if (!isPlain(output)) return false
 
-  const names = Object.keys(data)
-  return names.length === Object.keys(output).length && names.every((key) => agrees(own(data, key), own(output, key)))
+  // A plain loop, because this runs for each object of each event.
+  for (const name in data)
+    if (!Object.hasOwn(output, name) || !agrees(Object(data)[name], Object(output)[name])) return false
+  return Object.keys(data).length === Object.keys(output).length
 }
 
 export function compare(root: Place, output: unknown): Comparison {
