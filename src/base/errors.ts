@@ -205,13 +205,30 @@ export function storableText(text: string, maxBytes = MAX_REASON_BYTES): string 
 
 /**
  * Builds the failure reason to store for a thrown value: its name and message, followed by those of its root cause.
- * Accepts any value, because a handler can throw anything.
+ * Accepts any value, because a handler can throw anything. Never set `withIssues` for a log.
  */
-export function thrownReason(error: unknown): string {
+export function thrownReason(error: unknown, { withIssues = false }: { readonly withIssues?: boolean } = {}): string {
+  const detailsOf = (one: unknown): string | undefined =>
+    invalidActionText(one) ?? (withIssues ? issuesText(one) : undefined)
   const rootCause = causesOf(error).slice(-1)
   if (isOutboxError(error, 'PERMANENT'))
-    return reasonWithCause([thrownMessage(error), ...rootCause.flatMap((one) => invalidActionText(one) ?? [])])
-  return reasonWithCause([error, ...rootCause].map((one) => invalidActionText(one) ?? errorText(one)))
+    return reasonWithCause([thrownMessage(error), ...rootCause.flatMap((one) => detailsOf(one) ?? [])])
+  return reasonWithCause([error, ...rootCause].map((one) => detailsOf(one) ?? errorText(one)))
+}
+
+/** Ends the message of an error that has `issues`. */
+export const SEE_ISSUES = 'For the reasons, see error.issues.'
+const MAX_ISSUES = 3
+const MAX_ISSUE_BYTES = 100
+
+/** An operator has no error object, so a stored reason quotes a schema's first issues. They may contain event data. */
+function issuesText(error: unknown): string | undefined {
+  const issues = isOutboxError(error, 'INVALID_EVENT') ? propertyOf(error, 'issues') : undefined
+  if (!Array.isArray(issues) || issues.length === 0) return undefined
+
+  const first = issues.slice(0, MAX_ISSUES).map((issue) => failureReason(thrownMessage(issue), MAX_ISSUE_BYTES))
+  const more = issues.length > MAX_ISSUES ? ` (and ${issues.length - MAX_ISSUES} more)` : ''
+  return `${errorText(error).replace(SEE_ISSUES, '').trim()} Issues: ${first.join(' | ')}${more}`
 }
 
 function errorText(error: unknown): string {

@@ -15,8 +15,9 @@ if (Number.parseInt(process.version.slice(1), 10) < 22) {
 const { runCli } = await import('./run-cli.ts')
 
 const interrupted = new AbortController()
-// Only `dev`, `console` and `status --watch` write to stdout before they have finished, and they end with it. A closed stderr
-// ends nothing: in `discard … 2>&1 | tee log`, Ctrl-C closes the pipe while held groups still have to be resumed.
+// Only `dev`, `console`, `status --watch` and `dead-letters --data` write to stdout before they have finished, and they
+// end with it. A closed stderr ends nothing:
+// in `discard … 2>&1 | tee log`, Ctrl-C closes the pipe while held groups still have to be resumed.
 const out = createOutput(process.stdout, () => interrupted.signal.aborted || setImmediate(exit))
 const err = createOutput(process.stderr)
 let isExiting = false
@@ -55,6 +56,7 @@ process.exitCode = await runCli(
   process.argv.slice(2),
   {
     out: out.write,
+    flush: out.flush,
     err: err.write,
     env: process.env,
     isTerminal: process.stderr.isTTY === true,

@@ -5,6 +5,8 @@ import type { Environment } from '../deployment/settings.ts'
 export type Io = {
   /** Writes to stdout, which is reserved for results. */
   readonly out: (text: string) => void
+  /** Waits until a slow reader of stdout has taken everything. */
+  readonly flush?: () => Promise<unknown>
   /** Writes progress, hints and errors to stderr. */
   readonly err: (text: string) => void
   readonly env: Environment

@@ -116,6 +116,9 @@ function renderUnframed(head: Row, entry: TextEntry, width: number): string {
 
 /** Renders the entries as one table. Returns undefined if it would be wider than the terminal. */
 function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string | undefined {
+  // Measuring a whole payload is slow. A text of this length fits only if most of its characters have no width.
+  if (entries.some(({ exact = '' }) => exact.length > 4 * width)) return undefined
+
   const rows = entries.map(({ cells }) => cells)
   const sizes = naturalWidths(head, rows)
   const moved = widthOf(head, rows) > width ? sizes.indexOf(Math.max(...sizes.slice(1)), 1) : -1

@@ -40,9 +40,13 @@ export function printReport(io: Io, report: Report, { json = false, systemFlags 
   if (err !== '') io.err(err)
 }
 
-/** Formats a value as one line of JSON. Escapes all control characters, because a terminal would interpret them. */
 function jsonLine(value: object | undefined): string {
-  return value === undefined ? '' : `${JSON.stringify(value).replace(/\p{Cc}/gu, unicodeEscape)}\n`
+  return value === undefined ? '' : `${jsonText(value)}\n`
+}
+
+/** Formats a value as JSON. Escapes all control characters, because a terminal would interpret them. */
+export function jsonText(value: object): string {
+  return JSON.stringify(value).replace(/\p{Cc}/gu, unicodeEscape)
 }
 
 /** Prints a message to stderr while the command is still running. */

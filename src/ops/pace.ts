@@ -4,8 +4,12 @@ import type { Range } from '../base/options.ts'
 /** The valid range of the `perSecond` option for redrives and replays. */
 export const PER_SECOND: Range = { min: 1, max: 1000, default: 100, unit: 'events a second' }
 
-/** Waits until the rate limit allows sending this many events. Default: one. */
-export type Pace = (events?: number) => Promise<void>
+export type Pace = {
+  /** Waits until the rate limit allows sending this many events. Default: one. */
+  (events?: number): Promise<void>
+  /** Counts events without waiting for their turn, so that the next caller waits longer. */
+  readonly spend: (events: number) => void
+}
 
 /**
  * Creates a rate limiter that spaces events evenly at `perSecond`, across all its callers. Without `perSecond`, it
@@ -13,10 +17,16 @@ export type Pace = (events?: number) => Promise<void>
  */
 export function createPace(clock: Clock, perSecond = Number.POSITIVE_INFINITY, signal?: AbortSignal): Pace {
   let next = clock.now()
-  return async (events = 1) => {
+  /** Returns the milliseconds until the reserved time. */
+  const reserve = (events: number): number => {
     const now = clock.now()
     const start = Math.max(next, now)
     next = start + (events * 1000) / perSecond
-    if (start > now) await clock.sleep(start - now, signal).catch(() => {})
+    return start - now
   }
+  const wait = async (events = 1): Promise<void> => {
+    const ms = reserve(events)
+    if (ms > 0) await clock.sleep(ms, signal).catch(() => {})
+  }
+  return Object.assign(wait, { spend: (events: number): void => void reserve(events) })
 }

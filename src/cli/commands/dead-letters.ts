@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { commandLine } from '../../ops/command-line.ts'
-import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import { type DeadLetterOptions, type DeadLetters, listWithPages } from '../../ops/dead-letters/list-dead-letters.ts'
 import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
@@ -19,6 +19,7 @@ import { readWorkers } from '../../ops/wiring/workers.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
+import { createDataPrinter } from '../print-data.ts'
 import { deadLetterLabel } from '../render-redriven.ts'
 import { type Block, commandBlock, entries, nextPageNote, notChecked, truncatedList } from '../report.ts'
 import { addFilter, causeOption, filterHints, filterOf, readCause } from '../selections.ts'
@@ -46,22 +47,31 @@ export function deadLettersCommand(io: Io): Command {
 
     const progress = showProgress(io, cause === undefined && !data ? 'dead letters seen' : 'rows and messages read')
     let seen = 0
-    const found = await listDeadLetters(system, {
+    const printer = data ? createDataPrinter(io, options, describeEach) : undefined
+    let isPrinting = false
+    const listing: DeadLetterOptions = {
       select: { all: true, ...filterOf(options), ...omitUndefined({ cause }) },
       ...omitUndefined({ limit, after, data }),
       signal: io.signal,
       onProgress: (read) => {
         seen = read
-        progress.seen(read)
+        if (!isPrinting) progress.seen(read)
       },
-    }).finally(progress.end)
+    }
+    const onPage = async (page: DeadLetters['items']): Promise<void> => {
+      isPrinting = true
+      progress.end()
+      await printer?.print(page)
+    }
+    const found = await listWithPages(system, listing, { onPage, isOldestFirst: !options.json }).finally(progress.end)
 
     const { items, ...rest } = found
     const deployed = found.holds?.length ? await readHandlerNames(system) : []
+    printer?.end(rest)
     return {
-      json: each ? found : { ...rest, total: items.length },
+      ...(!data && { json: each ? found : { ...rest, total: items.length } }),
       text: [
-        each ? describeEach(found) : describeGroups(found),
+        !data && (each ? describeEach(items) : describeGroups(found)),
         describeSummary(found, { each, seen, cause, deployed, filter: filterOf(options) }),
       ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
@@ -93,7 +103,7 @@ function describeGroups({ groups, items }: DeadLetters): Block {
   return entries(['count', 'handler', 'first seen'], lines)
 }
 
-function describeEach({ items }: DeadLetters): Block {
+function describeEach(items: DeadLetters['items']): Block {
   const lines = items
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({

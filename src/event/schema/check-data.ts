@@ -1,4 +1,4 @@
-import { OutboxError } from '../../base/errors.ts'
+import { OutboxError, SEE_ISSUES } from '../../base/errors.ts'
 import { schemaOf, validateData } from '../define-event.ts'
 import type { NewEvent } from '../event.ts'
 import { type Conversion, hideNames, jsonText } from '../json.ts'
@@ -90,6 +90,6 @@ async function outputOf(schema: StandardSchema, { dataText, converted }: DataTex
   const where = `${path}.${first}`
   const others = more.length === 0 ? '' : ` The same is true for ${more.join(', ')}.`
   const cause = explainMismatch(validation.paths, converted)
-  const message = `${where} does not fit the schema of its type.${others}${cause} For the reasons, see error.issues.`
+  const message = `${where} does not fit the schema of its type.${others}${cause} ${SEE_ISSUES}`
   throw new OutboxError('INVALID_EVENT', message, { details: { path: where }, issues: validation.issues })
 }

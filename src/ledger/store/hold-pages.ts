@@ -65,14 +65,7 @@ export async function readHoldPage(
 ): Promise<readonly Slot[]> {
   const page = await readPositions(table, hold, from, maxEvents)
 
-  const items = new Map<string, Item | undefined>()
-  const itemAt = (key: ItemKey): Item | undefined => items.get(itemKeyText(key))
-  const readMissing = async (keys: readonly ItemKey[]): Promise<void> => {
-    const missing = keys.filter((key) => !items.has(itemKeyText(key)))
-    const found = await readItems(table, missing)
-    for (const [n, key] of missing.entries()) items.set(itemKeyText(key), found[n])
-  }
-
+  const { itemAt, readMissing } = createItemCache(table)
   await readMissing(
     page.flatMap(({ key, size: { body } }) =>
       key === undefined ? [] : [ledgerRowKey(key), partKey(key, 0), ...(body ? bodyKeys(key.id, body) : [])],
@@ -81,6 +74,23 @@ export async function readHoldPage(
   // Only a message of several parts needs a third request.
   await readMissing(page.flatMap(({ key }) => (key === undefined ? [] : dataKeys(key, itemAt(partKey(key, 0))))))
   return page.map((listed) => toSlot(table, hold, listed, itemAt))
+}
+
+type ItemCache = {
+  readonly itemAt: (key: ItemKey) => Item | undefined
+  readonly readMissing: (keys: readonly ItemKey[]) => Promise<void>
+}
+
+function createItemCache(table: LedgerTable): ItemCache {
+  const items = new Map<string, Item | undefined>()
+  return {
+    itemAt: (key) => items.get(itemKeyText(key)),
+    readMissing: async (keys) => {
+      const missing = keys.filter((key) => !items.has(itemKeyText(key)))
+      const found = await readItems(table, missing)
+      for (const [n, key] of missing.entries()) items.set(itemKeyText(key), found[n])
+    },
+  }
 }
 
 async function readPositions(
@@ -142,13 +152,33 @@ function unpack({ tableName }: LedgerTable, parts: readonly (Item | undefined)[]
 
 /** Reads the stored message of a dead or parked event. */
 export async function readLetter(table: LedgerTable, key: LedgerKey): Promise<Letter | undefined> {
-  const [first] = await readItems(table, [partKey(key, 0)])
-  const keys = dataKeys(key, first)
-  if (keys.length === 0) return undefined
-  return unpack(
-    table,
-    referenceIn(first) ? await readItems(table, keys) : [first, ...(await readItems(table, keys.slice(1)))],
-  )
+  const [letter] = await readLetters(table, [key])
+  return letter?.()
+}
+
+/**
+ * Reads several stored messages with one or two requests. Each function unpacks its message, and throws if it is
+ * damaged. A shared body is read and unpacked once.
+ */
+export async function readLetters(
+  table: LedgerTable,
+  keys: readonly LedgerKey[],
+): Promise<readonly ((() => Letter) | undefined)[]> {
+  const { itemAt, readMissing } = createItemCache(table)
+  await readMissing(keys.map((key) => partKey(key, 0)))
+  const allParts = keys.map((key) => dataKeys(key, itemAt(partKey(key, 0))))
+  await readMissing(allParts.flat())
+
+  const unpacked = new Map<string, Letter>()
+  const unpackOnce = (first: ItemKey, parts: readonly ItemKey[]): Letter => {
+    const letter = unpacked.get(itemKeyText(first)) ?? unpack(table, parts.map(itemAt))
+    unpacked.set(itemKeyText(first), letter)
+    return letter
+  }
+  return allParts.map((parts) => {
+    const [first] = parts
+    return first && (() => unpackOnce(first, parts))
+  })
 }
 
 /** An event at its position in a hold. If its ledger row is gone, nobody knows whether the handler has finished it. */

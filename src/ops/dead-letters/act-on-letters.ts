@@ -10,8 +10,9 @@ import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.
 import { type DeadLetter, readStoredLetters, type StoredLetters } from '../stored-messages/stored-letters.ts'
 import { createDiscardAction } from './discard-action.ts'
 import { type ActionRun, CONCURRENCY, resolveTargets, startRun } from './letter-run.ts'
+import { findPacedGroups } from './paced-groups.ts'
 import { createRedriveAction } from './redrive-action.ts'
-import { startVisit, visitCopies } from './visit-copies.ts'
+import { deleteStaleCopies, startVisit, visitCopies } from './visit-copies.ts'
 
 /** The totals of a redrive or discard that are not reported per dead letter. */
 export type RunTotals = {
@@ -35,7 +36,8 @@ export type RunTotals = {
  * 3. Read the DLQs. For each copy, resolve its dead letter and then delete the copy. If the command is interrupted, the
  *    remaining copies keep the DLQ alarm on. The DLQ's order also keeps the order of messages that exist only there.
  * 4. Resolve the dead letters for which SQS has returned no copy.
- * 5. Clean up, except in a dry run.
+ * 5. With a rate limit, steps 3 and 4 leave out the groups with parked events (`paced-groups.ts`). Redrive those now.
+ * 6. Clean up, except in a dry run. After step 5, this reads the DLQs again to delete its copies.
  */
 export async function actOnLetters(given: ActionRun, act: HistoryEntry): Promise<RunTotals> {
   const { system, select, dryRun, signal } = given
@@ -45,7 +47,8 @@ export async function actOnLetters(given: ActionRun, act: HistoryEntry): Promise
   const onlyQueued = await findOnlyQueued(given, stored)
   const run = startRun(given, stored)
   const action = given.action === 'redrive' ? createRedriveAction(run, act) : createDiscardAction(run, act)
-  const visit = startVisit(run, action)
+  const paced = findPacedGroups(run)
+  const visit = startVisit(run, action, paced)
 
   const cleanUpAndThrow = async (error: unknown): Promise<never> => {
     // The first error is the one to report.
@@ -65,14 +68,28 @@ export async function actOnLetters(given: ActionRun, act: HistoryEntry): Promise
   ).catch(cleanUpAndThrow)
 
   // Step 4.
-  await resolveTargets(run, action, run.pending.takeAll()).catch(cleanUpAndThrow)
+  const { now = [], later = [] } = Object.groupBy(run.pending.takeAll(), ({ letter }) =>
+    paced?.has(letter) ? 'later' : 'now',
+  )
+  await resolveTargets(run, action, now).catch(cleanUpAndThrow)
+
+  // Step 5.
+  await paced?.redrive(action, later)
   const followers = await action.findFollowers?.()
   if (dryRun) return { ...inDlqs, onlyQueued, followers }
 
-  // Step 5. `leave` records and counts the copies of resolved dead letters that SQS never returned.
+  // Step 6. `leave` records and counts the copies of resolved dead letters that SQS never returned.
   await action.afterAll?.()
-  let leftover = inDlqs.leftover + visit.undeleted
-  for (const { leave } of inDlqs.queues) leftover += await leave([...run.resolved.values()])
+  let remaining = inDlqs
+  if (later.length > 0 && !signal?.aborted) {
+    for (const { leave } of inDlqs.queues) await leave([])
+    visit.undeleted = 0
+    remaining = await eachCopy(system, stored.letters, { ...given, ...stored }, (copies, remove) =>
+      deleteStaleCopies(visit, copies, remove),
+    )
+  }
+  let leftover = remaining.leftover + visit.undeleted
+  for (const { leave } of remaining.queues) leftover += await leave([...run.resolved.values()])
   if (!signal?.aborted) await deleteStaleLetters(stored.finished)
 
   return {

@@ -3,6 +3,7 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { RemoveCopies } from '../stored-messages/each-copy.ts'
 import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
 import { type Action, LEFT, type LetterResult, type LetterRun, resolveTargets, SPARED } from './letter-run.ts'
+import type { PacedGroups } from './paced-groups.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
 
 /*
@@ -25,8 +26,12 @@ import { createRedriveTracker } from './redrive-tracker.ts'
 type Visit = {
   readonly run: LetterRun
   readonly action: Action
+  /** The groups that are redriven after the read. */
+  readonly paced: PacedGroups | undefined
   /** The tags of the known dead letters. */
   readonly known: Set<string>
+  /** The tags of the chosen events that were parked when the run began, and have not been seen to fail. */
+  readonly parked: Set<string>
   /** The copies whose events this run has taken up, so that it can recognize them if they return. */
   readonly taken: ReturnType<typeof createRedriveTracker>
   /** Whether to save the remaining messages in the ledger, if they are only in the DLQ. */
@@ -39,11 +44,13 @@ type Visit = {
 
 const NOT_DELETED: LetterResult = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
-export function startVisit(run: LetterRun, action: Action): Visit {
+export function startVisit(run: LetterRun, action: Action, paced: PacedGroups | undefined): Visit {
   return {
     run,
     action,
+    paced,
     known: new Set(run.stored.letters.map(({ tag }) => tag)),
+    parked: new Set(run.chosen.flatMap(({ tag, item }) => (item.state === 'parked' ? tag : []))),
     taken: createRedriveTracker(run.sentIds, run.as),
     storesCopies: !run.dryRun && !run.stored.isExact && run.unchecked.size === 0,
     cleared: 0,
@@ -79,6 +86,13 @@ export async function visitCopies(visit: Visit, copies: readonly DlqCopy[], remo
   if (visit.storesCopies) await Promise.all(remaining.map(storeCopy))
 }
 
+/** Deletes the copies of resolved dead letters, and resolves nothing. */
+export async function deleteStaleCopies(visit: Visit, copies: readonly DlqCopy[], remove: RemoveCopies): Promise<void> {
+  const stale = copies.filter((copy) => isStale(visit, copy))
+  const deleted = await remove(stale)
+  visit.undeleted += stale.filter((copy) => copy.kind === 'stored' && !deleted.includes(copy)).length
+}
+
 /** Follows the table above. Returns the dead letters to resolve now, in order, and takes them off the pending list. */
 function takeTargets(visit: Visit, copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] {
   if (copy.kind === 'resolved') return []
@@ -88,10 +102,17 @@ function takeTargets(visit: Visit, copy: DlqCopy, hasReturned: boolean): readonl
   return takeNew(visit, copy, hasReturned)
 }
 
-function takeKnown({ run, action, taken }: Visit, copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] {
+function takeKnown(
+  { run, action, paced, parked, taken }: Visit,
+  copy: DlqCopy,
+  hasReturned: boolean,
+): readonly LetterTarget[] {
   // Its first failure is already reported, and is no longer pending. This reports the second one.
-  if (action.diedAgain(copy)) run.report(copy.items, LEFT)
-  if (chosenItems(run, copy).length === 0) return []
+  // A redrive does not read the rows of followers, so only its copy shows that one of them has failed.
+  const hasFollowerDied =
+    run.action === 'redrive' && copy.letter.item.state === 'dead' && parked.delete(copy.letter.tag)
+  if (hasFollowerDied || action.diedAgain(copy)) run.report(copy.items, LEFT)
+  if (chosenItems(run, copy).length === 0 || paced?.has(copy.letter)) return []
 
   if (!hasReturned) taken.add(copy.message)
   return run.pending.takeUpTo(copy.letter)

@@ -1,4 +1,5 @@
 import type { Message } from '@aws-sdk/client-sqs'
+import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { DlqCopy } from './classify-copy.ts'
@@ -20,6 +21,10 @@ import { createStuckGroups, type StuckGroups } from './stuck-groups.ts'
  *      finds that nothing is to be sent.
  *   2. Send the messages. Once an event is kept, the later ones of its group are held back, so that none overtakes it.
  *   3. For each message, complete the ledger's record if SQS has accepted it, and otherwise undo that record.
+ *
+ * One message releases a whole hold. So a parked event *follows* without any request, if an earlier message of this
+ * command has gone to its hold and consumer. If that message turns out not to be sent, the first follower is sent
+ * instead. With a new name, each parked event has to be moved, and none follows.
  *
  * If step 1 or 2 throws, the records of the prepared messages that SQS has certainly not accepted are undone.
  */
@@ -54,9 +59,12 @@ type Redrive = RedriveSettings & {
   readonly sendInOrder: ReturnType<typeof createOrderedSend>
   /** The groups in which step 1 has kept an event. */
   readonly stuckGroups: StuckGroups
+  /** The keys (`releaseKey`) of the holds that a message of this command releases. */
+  readonly released: Set<string>
 }
 
-type Plan = { readonly letter: DeadLetter; readonly prepared: Prepared }
+/** `prepared` is undefined for a follower. */
+type Plan = { readonly letter: DeadLetter; readonly prepared: Prepared | undefined }
 
 /**
  * Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. It adds to
@@ -78,23 +86,58 @@ export function createRedrive(
     sendInOrder,
     stuckGroups: createStuckGroups(),
     moves: new Map(),
+    released: new Set(),
   }
   return (targets) => redriveBatch(redrive, targets)
 }
 
+/** After a handler has moved to a namesake, each consumer releases only its own part of a hold. */
+function releaseKey(redrive: Redrive, letter: DeadLetter): string | undefined {
+  const { ledger, hold } = letter
+  if (hold === undefined || redrive.as !== undefined) return undefined
+  return `${ledger.tableName} ${hold} ${receiverFor(redrive, letter)?.queueUrl}`
+}
+
+function followersAmong(redrive: Redrive, targets: readonly LetterTarget[]): ReadonlySet<DeadLetter> {
+  const followers = new Set<DeadLetter>()
+  const inBatch = new Set<string>()
+  for (const { letter } of targets) {
+    const key = releaseKey(redrive, letter)
+    if (key === undefined) continue
+    if (letter.item.state === 'parked' && (redrive.released.has(key) || inBatch.has(key))) followers.add(letter)
+    inBatch.add(key)
+  }
+  return followers
+}
+
+/**
+ * A message without its round is no redrive to the consumer, which may then not look at the hold. One whose row is
+ * closed after the send can arrive while that row still blocks the hold.
+ */
+function releasesHold({ message, complete }: ReadyToSend): boolean {
+  return complete === undefined && message.MessageAttributes?.[RERUN_ATTRIBUTE] !== undefined
+}
+
 async function redriveBatch(redrive: Redrive, targets: readonly LetterTarget[]): Promise<readonly Resolution[]> {
+  const followers = followersAmong(redrive, targets)
+
   // Step 1. Wait for all of them even if one fails, because the others' records must then be undone.
   const settled = await Promise.allSettled(
-    targets.map(async ({ letter, copy }) => ({ letter, prepared: await prepareRedrive(redrive, letter, copy) })),
+    targets.map(async ({ letter, copy }) => ({
+      letter,
+      prepared: followers.has(letter) ? undefined : await prepareRedrive(redrive, letter, copy),
+    })),
   )
   const plans = settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
-  const ready = plans.flatMap(({ prepared }) => ('message' in prepared ? [prepared] : []))
+  const ready = plans.flatMap(({ prepared }) => (isReady(prepared) ? [prepared] : []))
   const failed = settled.find((one) => one.status === 'rejected')
   if (failed !== undefined) return undoAndThrow(ready, failed.reason)
 
   // Step 2.
+  const heldBack = findHeldBack(redrive, plans)
+  const toSend = plans.filter(({ letter }) => !heldBack.has(letter))
   const maybeAccepted: Message[] = []
-  const accepted = await sendAll(redrive, plans, maybeAccepted).catch((error: unknown) => {
+  const accepted = await sendAll(redrive, toSend, maybeAccepted).catch((error: unknown) => {
     const unsent = ready.filter(({ message }) => !maybeAccepted.includes(message))
     return undoAndThrow(unsent, error)
   })
@@ -105,10 +148,52 @@ async function redriveBatch(redrive: Redrive, targets: readonly LetterTarget[]):
     else await undo?.()
   }
 
-  return plans.map(({ prepared }): Resolution => {
-    if ('outcome' in prepared) return prepared
-    return accepted.includes(prepared.message) ? { outcome: 'done' } : REFUSED
-  })
+  const resolutions = new Map<DeadLetter, Resolution>()
+  for (const { letter, prepared } of plans) {
+    const resolution = resolutionOf(redrive, { letter, prepared }, { heldBack, accepted })
+    if (resolution !== undefined) resolutions.set(letter, resolution)
+  }
+
+  // The first of these has no message to follow, so each round resolves at least one.
+  const open = targets.filter(({ letter }) => !resolutions.has(letter))
+  const late = open.length === 0 ? [] : await redriveBatch(redrive, open)
+  return targets.map((target) => resolutions.get(target.letter) ?? late[open.indexOf(target)] ?? REFUSED)
+}
+
+const isReady = (prepared: Prepared | undefined): prepared is ReadyToSend =>
+  prepared !== undefined && 'message' in prepared
+
+/** Returns the events that must not pass a kept one, and adds the kept ones to `stuckGroups`. */
+function findHeldBack({ stuckGroups }: Redrive, plans: readonly Plan[]): ReadonlySet<DeadLetter> {
+  const heldBack = new Set<DeadLetter>()
+  for (const { letter, prepared } of plans) {
+    if (!isReady(prepared) && prepared?.outcome === 'kept') stuckGroups.add(letter)
+    if (stuckGroups.has(letter)) heldBack.add(letter)
+  }
+  return heldBack
+}
+
+/**
+ * Call this in the order of the batch, because it changes `released`. Returns undefined for a follower
+ * whose hold no message releases.
+ */
+function resolutionOf(
+  redrive: Redrive,
+  { letter, prepared }: Plan,
+  { heldBack, accepted }: { readonly heldBack: ReadonlySet<DeadLetter>; readonly accepted: readonly Message[] },
+): Resolution | undefined {
+  const key = releaseKey(redrive, letter)
+  if (prepared === undefined) {
+    if (heldBack.has(letter)) return REFUSED
+    return redrive.released.has(key ?? '') ? { outcome: 'done' } : undefined
+  }
+  if (!isReady(prepared)) return prepared
+
+  const isAccepted = accepted.includes(prepared.message)
+  if (key !== undefined && isAccepted && releasesHold(prepared)) redrive.released.add(key)
+  // An earlier message may have stopped at this event, so the later ones cannot follow that one.
+  else if (key !== undefined) redrive.released.delete(key)
+  return isAccepted ? { outcome: 'done' } : REFUSED
 }
 
 /**
@@ -120,13 +205,10 @@ async function sendAll(
   plans: readonly Plan[],
   maybeAccepted: Message[],
 ): Promise<readonly Message[]> {
-  const { system, sendInOrder, stuckGroups } = redrive
-
-  const toSend: { readonly letter: DeadLetter; readonly message: Message }[] = []
-  for (const { letter, prepared } of plans) {
-    if ('outcome' in prepared && prepared.outcome === 'kept') stuckGroups.add(letter)
-    if ('message' in prepared && !stuckGroups.has(letter)) toSend.push({ letter, message: prepared.message })
-  }
+  const { system, sendInOrder } = redrive
+  const toSend = plans.flatMap(({ letter, prepared }) =>
+    isReady(prepared) ? { letter, message: prepared.message } : [],
+  )
 
   const accepted: Message[] = []
   for (const [consumer, some] of Map.groupBy(toSend, ({ letter }) => receiverFor(redrive, letter))) {
