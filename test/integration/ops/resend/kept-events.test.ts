@@ -1,6 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { type HandlerOptions, on } from '../../../../src/consumer/index.ts'
-import { discard, type OutboxSystem, pause, readStatus, replay, resume, verify } from '../../../../src/ops/index.ts'
+import { type HandlerOptions, on, retryLater } from '../../../../src/consumer/index.ts'
+import {
+  discard,
+  type OutboxSystem,
+  pause,
+  readStatus,
+  redrive,
+  replay,
+  resume,
+  verify,
+} from '../../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, nth, refused } from '../../../support/faults/wire.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../support/setups/aging-shop.ts'
@@ -97,6 +106,21 @@ describe('after `pay` was renamed to `charge`', () => {
     expect(await typeAndRun(shop, `${missingFor('charge')} --yes`)).toMatchObject(expected)
   })
 
+  it('a `replayable` handler does not get an event for which `pay` has saved pages', async () => {
+    const shop = await openRenamed({ replayable: true }, ({ ctx }) => ctx.commit([], { next: !ctx.cursor && 1 }))
+    expect(await typeAndRun(shop, `${missingFor('charge')} --yes`)).toMatchObject({ code: 1, done: ['charge b/1'] })
+  })
+
+  it('an event that `pay` has missed is kept if `pay` has finished a later one', async () => {
+    const shop = await openShop()
+    await lose(shop, 'a/1')
+    await shop.order(['a/2'], 'a')
+    shop.deploy({ names: ['charge'] })
+    await shop.order(['new'])
+    const result = await replay(shop.system, { ...MISSING, handlers: ['c/charge'] })
+    expect(result).toMatchObject({ replayed: 0, leftBecause: { overtaken: 2 } })
+  })
+
   it('`verify --repair` keeps a retry that the other name has finished, and `--force` sends it', async () => {
     const shop = await openShop({ handler: { maxAttempts: 5 } })
     shop.failOnly('pay 1')
@@ -161,8 +185,35 @@ describe.each([REPAIR, missingFor('pay')])('event 2 of a group was purged, and `
     const shop = await openShop()
     await lose(shop, 'a/2')
     await shop.order(['a/3'], 'a')
-    await lose(shop, 'a/4')
+    await lose(shop, ...upTo(30).map((n) => `a/${n + 3}`))
     expect(await typeAndRun(shop, `${command} --yes`)).toMatchObject({ code: 1, done: [] })
+  })
+
+  it.each([
+    ['holds the group', false],
+    ['was redriven, and purged too', true],
+  ])('keeps it if event 3 is a dead letter that %s', async (_, isRedriven) => {
+    const shop = await openShop()
+    await lose(shop, 'a/2')
+    shop.failOnly('pay a/3')
+    await shop.order(['a/3'], 'a')
+    shop.fix()
+    if (isRedriven) await redrive(shop.system, { select: { all: true }, ...ANN })
+    shop.queue.purge()
+    shop.skip(HOUR)
+
+    const { code, words, done } = await typeAndRun(shop, `${command} --yes`)
+    expect({ code, words }).toEqual({ code: 1, words: expect.stringContaining('add --out-of-order') })
+    expect(done).not.toContain('pay a/2')
+  })
+
+  it('keeps it if event 3 is queued, and the queue cannot be counted', async () => {
+    const shop = await openShop()
+    await lose(shop, 'a/2')
+    await LATER_EVENT['is queued']?.(shop)
+    shop.skip(MINUTE)
+    shop.operator.always(asks('GetQueueAttributes', 'ApproximateNumberOfMessagesDelayed'), refused())
+    expect(await typeAndRun(shop, `${command} --yes`)).toMatchObject({ code: 1, done: ['pay a/3'] })
   })
 
   it.each([
@@ -199,6 +250,32 @@ describe.each([REPAIR, missingFor('pay')])('event 2 of a group was purged, and `
     shop.skip(MINUTE)
     expect(await typeAndRun(shop, `${command} --yes`)).toMatchObject({ code: 0, done: ['pay a/2', 'pay a/3'] })
   })
+})
+
+it('a named event is kept if the handler has begun a later one that the replay does not send', async () => {
+  const shop = await openShop({ handler: { maxAttempts: 100 } })
+  await lose(shop, 'a/2')
+  shop.failOnly('pay a/3')
+  await shop.order(['a/3'], 'a')
+  shop.queue.purge()
+  shop.fix()
+  shop.skip(HOUR)
+  const typeNamed = (keys: string) => typeAndRun(shop, `replay shop ${keys} --missing --handler c/pay --yes`)
+  expect(await typeNamed('a/2')).toMatchObject({ code: 1, done: [] })
+  expect(await typeNamed('a/2 a/3')).toMatchObject({ code: 0, done: ['pay a/2', 'pay a/3'] })
+})
+
+it('a backfill keeps an event if a later one is queued for the retry of another handler', async () => {
+  const shop = await openShop({ handler: { maxAttempts: 100 } })
+  await shop.order(['a/1'], 'a')
+  shop.handle = ({ event }) => event.key === 'a/2' && Promise.reject(retryLater({ seconds: 36_000 }))
+  await shop.order(['a/2'], 'a')
+  shop.skip(HOUR)
+  shop.deploy({ names: ['pay', 'total'] })
+  await shop.write({ source: 'setup' })
+  await shop.run()
+  const result = await replay(shop.system, { ...MISSING, handlers: ['c/total'] })
+  expect(result).toMatchObject({ replayed: 0, leftBecause: { overtaken: 2 } })
 })
 
 describe('a later event that no handler has begun', () => {
@@ -263,6 +340,16 @@ describe('a later event that only another handler takes', () => {
     expect(await replay(shop.system, MISSING)).toMatchObject({ replayed: 1, left: 0 })
   })
 
+  it("keeps the event too if the event's own handler has declined it", async () => {
+    const pay = on(['order.placed', 'order.paid'], 'pay', () => {}, { when: ({ type }) => type === 'order.placed' })
+    const shop = await openShop({ handlers: [pay, on('order.paid', 'ship', () => {})] })
+    await lose(shop, 'a/1')
+    await shop.write({ type: 'order.paid', group: 'a' })
+    await shop.run()
+    expect(await verify(shop.system, REPAIRING)).toMatchObject({ repaired: 0, unrepaired: { overtaken: 1 } })
+    expect(await replay(shop.system, MISSING)).toMatchObject({ replayed: 1 })
+  })
+
   it("control: is not reported with 'continue' if it is lost too", async () => {
     const handlers = [on('order.placed', 'pay', () => {}), on('order.paid', 'ship', () => {}, CONTINUES)]
     const shop = await openShop({ handlers })
@@ -286,6 +373,14 @@ it('`verify --repair` keeps an event whose ledger row may have expired, if the c
   const { code, words, done } = await typeAndRun(shop, `${REPAIR} --yes`)
   expect({ code, done }).toEqual({ code: 1, done: ['pay a/1'] })
   expect(words).toMatch(/add --force.*ledger rows of 2 events may have expired/)
+})
+
+it('`verify --repair` exits with 1 if it has sent all that it found, but could not check something', async () => {
+  const shop = await openShop()
+  await lose(shop, 'a/1')
+  for (const { pk, sk, firstSeen } of shop.rows.items()) if (firstSeen) shop.rows.delete(pk?.S ?? '', sk?.S ?? '')
+  const ran = await typeAndRun(shop, `${REPAIR} --yes`)
+  expect(ran).toMatchObject({ code: 1, done: ['pay a/1'], words: expect.stringContaining('Not checked') })
 })
 
 describe('`replay --missing` for a type that the routes take only from another source', () => {
@@ -312,6 +407,13 @@ describe('`replay --missing` for a type that the routes take only from another s
       expect(await typeAndRun(shop, `${command} --yes`)).toMatchObject({ code: 0, done: ['pay 1'] })
     },
   )
+
+  it('control: sends it if it was sent to the consumer before the routes changed', async () => {
+    const shop = await openShop()
+    await lose(shop, 'a/1')
+    await sweep(shop, { routes: [{ source: 'setup', to: queueOf(shop) }] })
+    expect(await typeAndRun(shop, `${missingFor('pay')} --yes`)).toMatchObject({ code: 0, done: ['pay a/1'] })
+  })
 
   it('control: sends it if it went to a topic, which may forward it', async () => {
     expect(await typeAndRun(await openRouted({}), `${missingFor('pay')} --yes`)).toMatchObject({
