@@ -3,12 +3,10 @@ import { readFile } from 'node:fs/promises'
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../base/errors.ts'
-import { countParked } from '../base/held-group.ts'
 import { omitUndefined } from '../base/members.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { sha256 } from '../event/event.ts'
 import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
-import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../ops/dead-letters/redrive.ts'
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
 import { withRegionFlags } from '../ops/doctor/deployment.ts'
@@ -21,7 +19,7 @@ import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
 import { undefinedIfEmpty } from '../ops/unchecked.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
-import type { ApiResponses, ConsoleInfo, Crash, DevTools, Resolved } from './views/api.ts'
+import type { ApiResponses, ConsoleInfo, Crash, DevTools } from './views/api.ts'
 import type { RootCause } from './views/banner-line.ts'
 import { readDevMap } from './views/dev-map.ts'
 import { crashLines, idleEndLines, loadProblem, retriesWithCrashes, statusWithCrashes } from './views/dev-problems.ts'
@@ -30,6 +28,8 @@ import { notFoundText, readEffectTotals, readEventDetails } from './views/event-
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
+import { type InTurn, oneAtATime } from './views/one-at-a-time.ts'
+import { type ResolveRequest, resolveLetters } from './views/resolve-letters.ts'
 import { createVerifyRuns, type VerifyActionInput, type VerifyRuns } from './views/verify-runs.ts'
 
 export type ConsoleOptions = {
@@ -114,9 +114,11 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
   app.onError((error, c) => c.json({ error: explain(error) }, isOutboxError(error) ? 400 : 502))
 
   const runs = createVerifyRuns(checkSystem('console', options.system), explain, options.closed)
-  addReads(app, options, runs)
+  // Two requests that read a DLQ at once would hide its messages from each other.
+  const withDlqs = oneAtATime()
+  addReads(app, options, runs, withDlqs)
   addVerify(app, options, runs)
-  if (dev !== undefined) addActions(app, options.system, dev)
+  if (dev !== undefined) addActions(app, options.system, dev, withDlqs)
   if (dev !== undefined) app.get(DEV_SYSTEM_PATH, (c) => c.json(dev.system()))
   app.all('/api/*', (c) => c.json({ error: 'Not found.' }, 404))
 
@@ -136,6 +138,7 @@ function addReads(
   app: Hono,
   { system, about, deployment, profile, findFunction, declared, emits, dev }: ConsoleOptions,
   runs: VerifyRuns,
+  withDlqs: InTurn,
 ): void {
   const answer = <Name extends keyof ApiResponses>(
     name: Name,
@@ -170,7 +173,7 @@ function addReads(
   })
   answer('timers', () => listTimers(checked))
   answer('dead-letters', async (c) => {
-    const list = await listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) })
+    const list = await withDlqs(() => listDeadLetters(system, { limit: DEAD_LETTERS, ...after(c) }))
     return { ...list, items: await withLabels(checked, list.items) }
   })
   answer('findings', async () => {
@@ -179,7 +182,10 @@ function addReads(
       findings: found && checkDeployment(found).map((finding) => withRegionFlags(finding, found.region, profile)),
     })
   })
-  answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
+  answer('events', (c) => {
+    const find = (): ReturnType<typeof findEvents> => findEvents(checked, c.req.query('find') ?? '', dev)
+    return dev === undefined ? withDlqs(find) : find()
+  })
   answer('event', (c) => readEventDetails(checked, c.req.query(), dev, findFunction))
   answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
   answer('group', async (c) => {
@@ -230,7 +236,7 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
     act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
 }
 
-function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools): void {
+function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools, withDlqs: InTurn): void {
   const act = actionsOf(app)
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
@@ -238,16 +244,8 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: D
   act('resume', ({ name }: { readonly name: string }) => resume(system, { name }))
   act('retry', ({ id, handler }: { readonly id: string; readonly handler?: string }) => retry(id, handler))
 
-  for (const [name, resolve] of Object.entries({ redrive, discard }))
-    act(name, async (choice: Omit<RedriveOptions, 'by'>): Promise<Resolved> => {
-      const outcomes: RedriveOutcome[] = []
-      const summary = await resolve(system, { ...choice, by, onOutcome: (one) => outcomes.push(one) })
-      return {
-        ...summary,
-        ids: [...new Set(outcomes.flatMap(({ id, outcome }) => (outcome === 'kept' ? [] : id)))],
-        parked: countParked(outcomes.filter(({ outcome }) => outcome !== 'kept')),
-        overtaken: outcomes.filter(({ overtaken }) => overtaken !== undefined).length,
-        queuedBehind: outcomes.filter(({ queuedBehind }) => queuedBehind !== undefined).length,
-      }
-    })
+  for (const action of ['redrive', 'discard'] as const)
+    act(action, (request: Omit<ResolveRequest, 'by'>) =>
+      withDlqs(() => resolveLetters(system, action, { ...request, by })),
+    )
 }

@@ -7,7 +7,9 @@ import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { parkedCounts, totalParked } from '../../ops/holds/parked-counts.ts'
-import { needsRedrive, releaseAllCommand, releaseOf } from '../../ops/holds/release-advice.ts'
+import { needsRedrive, releaseAllCommand } from '../../ops/holds/release-advice.ts'
+import type { PauseState } from '../../ops/pause/pause.ts'
+import { adviceFor, readPausesIfPossible, withPauses } from '../../ops/pause/paused-letters.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { unlistedLedgers } from '../../ops/store/open-lists.ts'
@@ -67,12 +69,13 @@ export function deadLettersCommand(io: Io): Command {
 
     const { items, ...rest } = found
     const deployed = found.holds?.length ? await readHandlerNames(system) : []
+    const pauses = found.holds?.length ? await readPausesIfPossible(checkSystem('dead-letters', system)) : []
     printer?.end(rest)
     return {
       ...(!data && { json: each ? found : { ...rest, total: items.length } }),
       text: [
         !data && (each ? describeEach(items) : describeGroups(found)),
-        describeSummary(found, { each, seen, cause, deployed, filter: filterOf(options) }),
+        describeSummary(found, { each, seen, cause, deployed, pauses, filter: filterOf(options) }),
       ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
       ok: items.length + found.hidden + unlistedLedgers(found.unchecked).length === 0,
@@ -142,6 +145,7 @@ type SummaryInput = {
   readonly seen: number
   readonly cause: string | undefined
   readonly deployed: readonly string[]
+  readonly pauses: readonly PauseState[]
   readonly filter: Filter
 }
 
@@ -151,8 +155,9 @@ async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]
   return [...deployed.consumers, ...(await readWorkers(checked, deployed, new Set()))].flatMap(handlersOf)
 }
 
-function describeSummary(found: DeadLetters, { each, seen, cause, deployed, filter }: SummaryInput): Block {
-  const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
+function describeSummary(found: DeadLetters, { each, seen, cause, deployed, pauses, filter }: SummaryInput): Block {
+  const { items, groups, hidden, unchecked, aborted, next } = found
+  const holds = withPauses(found.holds ?? [], items, pauses)
   const parked = totalParked(parkedCounts(items, holds))
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
@@ -169,14 +174,15 @@ function describeSummary(found: DeadLetters, { each, seen, cause, deployed, filt
   const some = `${letters} with ${kinds}${andParked}.`
   const redrivableLast = holds.toSorted((a, b) => Number(needsRedrive(a, deployed)) - Number(needsRedrive(b, deployed)))
   const { source, group, failure } = filter
-  const releaseAll = releaseAllCommand(holds, deployed, items, { source, group, failure, cause })
+  const unpaused = holds.filter(({ pause }) => pause === undefined)
+  const releaseAll = releaseAllCommand(unpaused, deployed, items, { source, group, failure, cause })
 
   return [
     items.length === 0 ? none : some,
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
     redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
-    [...new Set(redrivableLast.map((hold) => `${releaseOf(hold, deployed).text}.`))],
+    [...new Set(redrivableLast.map((hold) => `${adviceFor(hold, deployed).text}.`))],
     releaseAll && commandBlock(releaseAll),
     queueNotes(found),
     !each &&
@@ -204,7 +210,7 @@ function noMatchText(seen: number, cause: string | undefined): string {
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [
     hidden > 0 &&
-      `! ${pluralize(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten messages of each group, and hides those that another process is reading. Redrive or discard the listed ones, or try again in 2 minutes.`,
+      `! ${pluralize(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten messages of each group, and hides those that another process is reading. Its count can also include a message that was just deleted. Redrive or discard the listed ones, or try again in 2 minutes.`,
     leftover > 0 &&
       `${pluralize(leftover, 'copy', 'copies')} of resolved dead letters stayed in the dead-letter queues. The next redrive or discard that sees a copy deletes it.`,
   ]

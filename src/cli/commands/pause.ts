@@ -4,7 +4,7 @@ import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { commandLine } from '../../ops/command-line.ts'
-import { pause, resume } from '../../ops/pause/pause.ts'
+import { type PauseState, pause, resume } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
@@ -55,7 +55,7 @@ export function pauseCommand(io: Io): Command {
         yes ? `${io.env[DEV_VARIABLE] ? 'The pause has taken effect.' : EFFECT} To end it:` : addYes(),
       ]
 
-      const { tally, open } = await countOpen(system, name)
+      const { tally, open } = await countOpen(system, name, pauses)
       // Exit with 1 for an unknown handler name, which is probably a typo. But a consumer records its handler names in
       // the ledger only when it gets its first event. Until then, accept any handler name for that consumer.
       const isPlausible = confirmed || (handlers.length === 0 && isKnown)
@@ -101,7 +101,7 @@ export function resumeCommand(io: Io): Command {
         : `There is no pause of ${name}.`
       const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one, systemClock.now())}.`)]
 
-      const { tally, open } = await countOpen(system, name)
+      const { tally, open } = await countOpen(system, name, [...report.ended, ...report.pauses])
       return {
         json: withTarget({ ...report, ...open }, target, tally),
         text: [describeTarget(target, tally), notChecked(open), lines],
@@ -121,11 +121,16 @@ export function resumeCommand(io: Io): Command {
 async function countOpen(
   system: OutboxSystem,
   name: string,
+  pauses: readonly PauseState[],
 ): Promise<{ readonly tally: Tally; readonly open: WithSkippedChecks }> {
   const tally = createTally()
   const unchecked: SkippedChecks = new Set()
   try {
-    const { handlers, planned = [] } = await readFailures(checkSystem('pause', system), unchecked)
+    const { handlers, planned = [] } = await readFailures(
+      checkSystem('pause', system),
+      unchecked,
+      Promise.resolve(pauses),
+    )
     for (const waits of planned.filter((one) => selectsHandler(name, one.name)))
       tally.add(waits.name, 'waiting', waits.count)
     for (const handler of handlers.filter((one) => selectsHandler(name, one.name)))

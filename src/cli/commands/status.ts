@@ -1,10 +1,12 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
+import { failureKind } from '../../ops/failure-kind.ts'
 import { formatDuration, formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
 import type { InternalConcern } from '../../ops/notice.ts'
 import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
+import type { HandlerStatus } from '../../ops/status/failures.ts'
 import { isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
@@ -156,12 +158,21 @@ function describeLimits({ limits = [], at }: InternalStatus): Block {
 }
 
 function describeHandlers({ handlers, at }: InternalStatus): Block {
-  const lines = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
+  const lines = handlers.map(({ name, retrying, waiting, dead, parked, since, example, ...failures }) => ({
     cells: [name, ...[retrying, waiting, dead, parked].map(String)],
-    text: `since ${formatTime(since)} (${formatDuration(at - since)}): ${failure}`,
+    text: `since ${formatTime(since)} (${formatDuration(at - since)}): ${failuresText(failures)}`,
     exact: `example: ${shellQuote(example)}`,
   }))
   return entries(['handler', 'retrying', 'waiting', 'dead', 'parked'], lines)
+}
+
+type Errors = Pick<HandlerStatus, 'failure' | 'errors' | 'ofDead'>
+
+/** Does not give one error for events that have several. */
+function failuresText({ failure, errors, ofDead }: Errors): string {
+  const text = errors === undefined ? failure : `${errors} different errors, most often: ${failure}`
+  const isSame = ofDead === undefined || (!ofDead.errors && failureKind(ofDead.failure) === failureKind(failure))
+  return isSame ? text : `${text}; dead letters: ${failuresText(ofDead)}`
 }
 
 function verdictOf({ concerns, notes, handlers, planned = [], unchecked }: InternalStatus): string {

@@ -1,11 +1,29 @@
+import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
+import { useLocation } from 'preact-iso/router'
 import { ActionButton, ignoreHeldEnter } from './parts.tsx'
+
+/**
+ * The open dialog. It belongs to the page, because its button can vanish when another tab resolves the same events. A
+ * dialog that vanished too would look like a success.
+ */
+export const openDialog = signal<ComponentChildren>(undefined)
+
+export function OpenDialog() {
+  const { url } = useLocation()
+  useEffect(() => {
+    openDialog.value = undefined
+  }, [url])
+  return <>{openDialog.value}</>
+}
 
 type ConfirmDialogProps = {
   readonly question: string
   /** The label of the button that confirms. */
   readonly action: string
+  /** Whether there is nothing to confirm. */
+  readonly isEmpty: boolean
   readonly needsReason: boolean
   readonly defaultReason?: string
   /** If it rejects, the dialog shows the error. */
@@ -16,7 +34,7 @@ type ConfirmDialogProps = {
 
 /** Asks for a reason and a confirmation. Enter confirms. */
 export function ConfirmDialog(props: ConfirmDialogProps) {
-  const { question, action, needsReason, defaultReason = '', confirm, close, children } = props
+  const { question, action, isEmpty, needsReason, defaultReason = '', confirm, close, children } = props
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => {
@@ -43,7 +61,7 @@ export function ConfirmDialog(props: ConfirmDialogProps) {
           />
         </label>
         <div class="buttons">
-          <ActionButton type="submit" run={submit}>
+          <ActionButton type="submit" isDisabled={isEmpty} run={submit}>
             {action}
           </ActionButton>{' '}
           <button type="button" onClick={() => dialog.current?.close()}>

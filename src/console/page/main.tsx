@@ -1,7 +1,10 @@
 import { render } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { LocationProvider, Route, Router, useLocation } from 'preact-iso/router'
+import { totalsOf } from '../../ops/status/totals.ts'
+import { retriesIn } from '../views/figures.ts'
 import { keepToken, useApi } from './api-client.ts'
+import { OpenDialog } from './confirm-dialog.tsx'
 import { AboutContext, ErrorAlert, useAbout } from './parts.tsx'
 import { DeadLettersScreen } from './screens/dead-letters.tsx'
 import { EventScreen } from './screens/event.tsx'
@@ -10,7 +13,7 @@ import { OverviewScreen } from './screens/overview.tsx'
 import { RetriesScreen } from './screens/retries.tsx'
 import { TimersScreen } from './screens/timers.tsx'
 import { VerifyScreen } from './screens/verify.tsx'
-import { retriesIn, StatusContext, totalsOf } from './status.ts'
+import { StatusContext } from './status.ts'
 
 function Page() {
   const { data, error } = useApi('about')
@@ -72,6 +75,7 @@ function Screens() {
           <Route path="/events/:source/:key" component={EventScreen} />
           <Route default component={OverviewScreen} />
         </Router>
+        <OpenDialog />
       </main>
     </StatusContext.Provider>
   )

@@ -91,13 +91,22 @@ export function NameList({ names }: { readonly names: readonly string[] }) {
   )
 }
 
+/** Renders a sentence that the CLI prints too, so it has names of options and commands in backticks. */
+export function Sentence({ text }: { readonly text: string }) {
+  return <>{text.split(/`([^`]+)`/).map((part, n) => (n % 2 === 0 ? part : <code key={n}>{part}</code>))}</>
+}
+
 export function ErrorAlert({ text }: { readonly text: string | undefined }) {
   return <div role="alert">{text !== undefined && <p class="failure">{text}</p>}</div>
 }
 
 /** Renders a colored label for a state, such as "dead" or "retrying". */
 export function StateLabel({ name, text = name }: { readonly name: string; readonly text?: string | undefined }) {
-  return <span class={`state ${name}`}>{text}</span>
+  return (
+    <span class={`state ${name}`}>
+      <Sentence text={text} />
+    </span>
+  )
 }
 
 /** For a form's `onKeyDown`. An Enter key that stays down would submit it again, or confirm the dialog that it has opened. */
@@ -109,11 +118,12 @@ type ActionButtonProps = {
   readonly run: () => Promise<unknown>
   /** With `submit`, Enter in a field of its form presses it. */
   readonly type?: 'button' | 'submit'
+  readonly isDisabled?: boolean | undefined
   readonly children: ComponentChildren
 }
 
 /** A button that shows the error if its action fails. A double-click runs the action once. */
-export function ActionButton({ run, type = 'button', children }: ActionButtonProps) {
+export function ActionButton({ run, type = 'button', isDisabled, children }: ActionButtonProps) {
   const failed = useSignal<string | undefined>(undefined)
   const busy = useSignal(false)
 
@@ -132,7 +142,7 @@ export function ActionButton({ run, type = 'button', children }: ActionButtonPro
 
   return (
     <>
-      <button type={type} disabled={busy.value} onClick={click}>
+      <button type={type} disabled={busy.value || isDisabled} onClick={click}>
         {children}
       </button>
       {failed.value !== undefined && <ErrorAlert text={failed.value} />}
@@ -234,7 +244,7 @@ export function Notes({ notes }: { readonly notes: readonly string[] }) {
       {(shown) =>
         shown.map((note, n) => (
           <p key={n} class="note">
-            {note}
+            <Sentence text={note} />
           </p>
         ))
       }

@@ -1,13 +1,12 @@
-import { useSignal } from '@preact/signals'
 import { useContext } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
 import { lettersText, pluralize } from '../../ops/format.ts'
 import { wasRemoved } from '../../ops/holds/release-advice.ts'
-import type { Resolved } from '../views/api.ts'
+import type { NotedLetter, Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible } from './collapsible.tsx'
-import { ConfirmDialog } from './confirm-dialog.tsx'
-import { ActionButton, Command, useAbout } from './parts.tsx'
+import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
+import { ActionButton, Command, eventAddress, nameOf, Sentence, useAbout } from './parts.tsx'
 import { StatusContext } from './status.ts'
 
 /*
@@ -49,14 +48,14 @@ const FEW_IDS = 5
  */
 export function ResolveButtons({ select, onTheWay = [], failure, again }: ResolveProps) {
   const { isDev } = useAbout()
-  const plan = useSignal<Plan | undefined>(undefined)
   const isAbsent = wasRemoved(select.handler ?? '', useContext(StatusContext).status?.deployed ?? [])
   const absence = <p class="note">This handler is no longer deployed. Redrive its dead letters once it is back.</p>
   if (!isDev) return isAbsent ? absence : <RedriveCommand select={select} failure={failure} />
 
   const dryRun: DryRun = async (action, asked, { spared = [], outOfOrder } = {}) => {
     const request = { select: { ...select, ids: asked }, dryRun: true, reason: 'dry run', outOfOrder }
-    plan.value = { ...(await postAction<Resolved>(action, request)), action, asked, spared, outOfOrder }
+    const plan = { ...(await postAction<Resolved>(action, request)), action, asked, spared, outOfOrder }
+    openDialog.value = <Confirm plan={plan} select={select} close={close} dryRun={dryRun} />
   }
 
   const planDiscard = (): Promise<void> => {
@@ -65,7 +64,7 @@ export function ResolveButtons({ select, onTheWay = [], failure, again }: Resolv
   }
 
   const close = (): void => {
-    plan.value = undefined
+    openDialog.value = undefined
     void again?.()
   }
 
@@ -73,7 +72,6 @@ export function ResolveButtons({ select, onTheWay = [], failure, again }: Resolv
     <div class="buttons">
       {isAbsent ? absence : <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>}{' '}
       <ActionButton run={planDiscard}>Discard …</ActionButton>
-      {plan.value && <Confirm plan={plan.value} select={select} close={close} dryRun={dryRun} />}
     </div>
   )
 }
@@ -94,9 +92,18 @@ type ConfirmProps = {
   readonly dryRun: DryRun
 }
 
+const WORDS = {
+  redrive: { button: 'Redrive', done: 'redriven' },
+  discard: { button: 'Discard', done: 'discarded' },
+} as const
+
+const countDead = ({ counts = {} }: Pick<Resolved, 'counts'>): number =>
+  Object.values(counts).reduce((sum, { dead = 0 }) => sum + dead, 0)
+
 function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
-  const { asked, kept, outOfOrder } = plan
+  const { asked, kept, outOfOrder, noted = [], moreNoted = 0 } = plan
+  const words = WORDS[action]
   const keepsOvertaken = overtaken > 0 && kept > 0 && !outOfOrder
   const letters = lettersText(planned, counts, plan.parked)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
@@ -104,19 +111,29 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   )
 
   const confirm = async (reason: string | undefined): Promise<void> => {
-    if (planned === 0) throw new Error('Nothing is left to do. Close this, and look again.')
-
     const [only, ...others] = Object.keys(counts)
     const handler = select.handler ?? (others.length === 0 ? only : undefined)
-    const { done } = await postAction<Resolved>(action, { select: { ids, handler }, reason, outOfOrder })
-    if (done < planned) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
+    const request = { select: { ids, handler }, reason, outOfOrder }
+    const changed = new Error(
+      `Nothing was ${words.done}, because these events have changed since this dialog opened. Close it, and look again.`,
+    )
+
+    // An id also selects an event that someone has redriven meanwhile, and that may still succeed.
+    if (countDead(await postAction<Resolved>(action, { ...request, dryRun: true })) < countDead(plan)) throw changed
+
+    const { done } = await postAction<Resolved>(action, request)
+    if (done === 0) throw changed
+    if (done < planned)
+      throw new Error(`Only ${done} of ${letters} could be ${words.done}. Close this, and look again.`)
     close()
   }
 
+  const question = action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`
   return (
     <ConfirmDialog
-      question={action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}
-      action={action === 'redrive' ? 'Redrive' : 'Discard'}
+      question={planned === 0 ? `Nothing would be ${words.done}` : question}
+      action={words.button}
+      isEmpty={planned === 0}
       needsReason={action === 'discard'}
       defaultReason={action === 'redrive' ? 'fixed' : ''}
       confirm={confirm}
@@ -130,13 +147,23 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
         </p>
       )}
       {notes.map((note) => (
-        <p key={note}>{note}</p>
+        <p key={note}>
+          <Sentence text={note} />
+        </p>
       ))}
       {warnings.map((warning) => (
         <p key={warning} class="failure">
-          {warning}
+          <Sentence text={warning} />
         </p>
       ))}
+      {noted.length > 0 && (
+        <ul>
+          {noted.map((letter) => (
+            <Noted key={`${letter.handler} ${letter.id}`} letter={letter} />
+          ))}
+          {moreNoted > 0 && <li>and {moreNoted.toLocaleString('en')} more</li>}
+        </ul>
+      )}
       {queuedBehind > 0 && (
         <p class="failure">An event of the same group waits in the queue. If it waits for this one, neither runs.</p>
       )}
@@ -150,5 +177,24 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}
     </ConfirmDialog>
+  )
+}
+
+/** Names a dead letter, and says why it is kept or out of order. */
+function Noted({ letter }: { readonly letter: NotedLetter }) {
+  const { group, overtaken, later, note = '' } = letter
+  const link = (event: Omit<NotedLetter, 'handler'>) => <a href={eventAddress(event.id, event)}>{nameOf(event)}</a>
+  return (
+    <li>
+      {link(letter)}
+      {group !== undefined && ` of group ${group}`}
+      {overtaken === undefined && (
+        <>
+          : <Sentence text={note} />
+        </>
+      )}
+      {overtaken === 'unknown' && ' may be overtaken by a later event'}
+      {overtaken === 'yes' && <> is overtaken by {later ? link(later) : 'a later event'}</>}
+    </li>
   )
 }

@@ -1,9 +1,8 @@
-import { useSignal } from '@preact/signals'
 import { commandLine } from '../../ops/command-line.ts'
 import { lettersText } from '../../ops/format.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
-import { ConfirmDialog } from './confirm-dialog.tsx'
+import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
 import { ActionButton, Command, Name, useAbout } from './parts.tsx'
 
 type SetAsideProps = {
@@ -16,21 +15,34 @@ type SetAsideProps = {
 /** Offers to let the handler's groups go on. For a deployed system, it shows the CLI command instead of a button. */
 export function SetAside({ handler, again }: SetAsideProps) {
   const { isDev } = useAbout()
-  const plan = useSignal<Resolved | undefined>(undefined)
   const request = { select: { handler }, setAside: true }
 
-  const dryRun = async (): Promise<void> => {
-    plan.value = await postAction<Resolved>('redrive', { ...request, dryRun: true })
-  }
-
   const close = (): void => {
-    plan.value = undefined
+    openDialog.value = undefined
     void again()
   }
 
   const confirm = async (): Promise<void> => {
-    await postAction<Resolved>('redrive', request)
+    const { done } = await postAction<Resolved>('redrive', request)
+    if (done === 0)
+      throw new Error('Nothing was set aside, because these events have changed. Close this, and look again.')
     close()
+  }
+
+  const dryRun = async (): Promise<void> => {
+    const { planned, counts, parked } = await postAction<Resolved>('redrive', { ...request, dryRun: true })
+    openDialog.value = (
+      <ConfirmDialog
+        question={planned === 0 ? 'Nothing would be set aside' : `Set ${lettersText(planned, counts, parked)} aside?`}
+        action="Set aside"
+        isEmpty={planned === 0}
+        needsReason={false}
+        confirm={confirm}
+        close={close}
+      >
+        <p>They stay dead letters, and the later events of their groups run without this handler.</p>
+      </ConfirmDialog>
+    )
   }
 
   return (
@@ -45,17 +57,6 @@ export function SetAside({ handler, again }: SetAsideProps) {
         </div>
       ) : (
         <Command args={commandLine('redrive', [], { handler, 'set-aside': true })} />
-      )}
-      {plan.value && (
-        <ConfirmDialog
-          question={`Set ${lettersText(plan.value.planned, plan.value.counts, plan.value.parked)} aside?`}
-          action="Set aside"
-          needsReason={false}
-          confirm={confirm}
-          close={close}
-        >
-          <p>They stay dead letters, and the later events of their groups run without this handler.</p>
-        </ConfirmDialog>
       )}
     </>
   )

@@ -3,7 +3,7 @@ import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible, Lines, TruncatedList } from './collapsible.tsx'
-import { ActionButton, DueTime, EventLink, Name, nameOf, StateLabel, Time, useAbout } from './parts.tsx'
+import { ActionButton, DueTime, EventLink, Name, nameOf, Sentence, StateLabel, Time, useAbout } from './parts.tsx'
 import { ResolveButtons } from './resolve-buttons.tsx'
 
 /** Caps the indentation, so that deeply nested events still have room for their text. */
@@ -138,7 +138,7 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
   return (
     <li>
       <small>
-        <Time at={at} /> · {text}
+        <Time at={at} /> · <Sentence text={text} />
         {ms !== undefined && ` · ${ms} ms`}
       </small>
       {failure !== undefined && <p class="failure">{failure}</p>}

@@ -1,7 +1,7 @@
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import type { NewEvent } from '../../event/event.ts'
 import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
-import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
+import type { RedriveOutcome, RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { ParkedCounts } from '../../ops/holds/parked-counts.ts'
@@ -84,7 +84,15 @@ export type Resolved = RedriveSummary & {
   /** How many parked events it takes. */
   readonly parked: number
   readonly queuedBehind: number
+  /** In a dry run: the first dead letters that are kept or overtaken, and the number of the others. */
+  readonly noted?: readonly NotedLetter[]
+  readonly moreNoted?: number
 }
+
+/** `later` is an event of its group that has overtaken it. */
+export type NotedLetter = PartialEventNames &
+  Pick<RedriveOutcome, 'id' | 'handler' | 'note' | 'overtaken'> &
+  Pick<EventLine, 'timer'> & { readonly later?: EventLine }
 
 /** `unhandled`: under `dev`, no handler takes the event's type. `not read`: the console has saved that request. */
 export type EventState = NameInHandler | NameInOutbox | 'unhandled' | 'unknown' | 'not read'
@@ -246,6 +254,8 @@ export type ApiResponses = {
     /** The names of all handlers that are known to exist. */
     readonly deployed?: readonly string[] | undefined
     readonly parked?: ParkedCounts | undefined
+    /** The number of DLQ messages whose dead letters are known to be resolved. */
+    readonly leftover?: number | undefined
     /** When the newest dead letter has failed. Unlike their count, it changes if a redriven one fails again. */
     readonly lastLetterAt?: number | undefined
   }

@@ -5,8 +5,8 @@ import type { WORST_FIRST } from '../../ops/status/severity.ts'
 export type RootCause = {
   readonly mood: 'bad' | 'warning'
   readonly text: string
-  /** The handlers' error message, and the id of one event that failed with it. */
-  readonly failure?: { readonly text: string; readonly example: string }
+  /** The handlers' error message, and the id of one event that failed with it. `hasOthers`: not all events have it. */
+  readonly failure?: { readonly text: string; readonly example: string; readonly hasOthers?: true }
   /** When the problem began, in epoch milliseconds. */
   readonly since?: number
   /** The individual problems and affected handlers that this line summarizes. */

@@ -1,3 +1,4 @@
+import { failureKind } from '../../ops/failure-kind.ts'
 import { pluralize } from '../../ops/format.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { ApiResponses, Crash, DevFile } from './api.ts'
@@ -41,10 +42,11 @@ export function crashLines(crashes: readonly Crash[]): readonly RootCause[] {
     Map.groupBy(crashes, ({ row }) => row?.name),
     ([name, own]): RootCause => {
       const events = pluralize(own.length, 'event')
+      const errors = new Set(own.map(({ error }) => failureKind(error)))
       return {
         mood: 'bad',
         text: name ? `${name}: its process crashed or timed out during ${events}` : `A function failed for ${events}`,
-        failure: { text: own[0]?.error ?? '', example: own[0]?.id ?? '' },
+        failure: { text: own[0]?.error ?? '', example: own[0]?.id ?? '', ...(errors.size > 1 && { hasOthers: true }) },
         ...earliest(own.map(({ at }) => ({ since: at }))),
         details: [],
         next: name ? { screen: '/retries' } : { advice: 'Look at the output of dev. Save a source file to try again.' },

@@ -1,9 +1,11 @@
 import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../base/held-group.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { pluralize } from '../../ops/format.ts'
 import { totalParked } from '../../ops/holds/parked-counts.ts'
 import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
+import { adviceFor } from '../../ops/pause/paused-letters.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
@@ -23,6 +25,7 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
  * behind them. Its *retries* are its retrying and waiting events. Both normally stand in one line, except:
  *
  *   - If an operator has paused the handler, its retries stand in the line of that pause.
+ *   - If its letters are only parked events that wait for a pause, they stand in that line too.
  *   - If the two parts have different errors, each stands in the line of its own error.
  */
 
@@ -33,7 +36,7 @@ type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
 
 /** What one handler adds to the line of an error. All fields describe only the `part` of its events. */
 type Entry = Counts &
-  Pick<HandlerStatus, 'name' | 'overdue' | 'since' | 'failure' | 'example'> & {
+  Pick<HandlerStatus, 'name' | 'overdue' | 'since' | 'failure' | 'example' | 'errors'> & {
     readonly part: 'letters' | 'retries' | 'both'
   }
 
@@ -42,6 +45,7 @@ const NAMED_HOLDS = 5
 /** The details of a line about held groups. */
 export function holdDetails(holds: Status['holds'], deployed: Status['deployed'] = []): readonly string[] {
   const advice = holds.map((hold) => {
+    if (hold.pause !== undefined) return adviceFor(hold, deployed).text
     const absent = absentHandlerOf(hold, deployed)
     return absent === undefined
       ? HOW_TO_RELEASE
@@ -51,7 +55,9 @@ export function holdDetails(holds: Status['holds'], deployed: Status['deployed']
 }
 
 export function handlerLines(status: Status): readonly RankedLine[] {
-  const entries = status.handlers.flatMap((handler) => entriesOf(handler, status.pauses))
+  const entries = status.handlers
+    .flatMap((handler) => entriesOf(handler, status.pauses))
+    .filter((entry) => !isParkedForPause(entry, status))
   // An entry whose error is unknown gets a line of its own.
   const errorOf = ({ name, failure }: Entry): string => failureKind(failure) || name
   const holdersFirst = entries.toSorted((a, b) => Number(isOnlyParked(a)) - Number(isOnlyParked(b)))
@@ -70,6 +76,11 @@ function holderOf(entry: Entry, entries: readonly Entry[], { holds }: Status): E
   return hold && entries.find(({ name, dead }) => name === hold.handler && dead > 0)
 }
 
+function isParkedForPause(entry: Entry, { holds }: Status): boolean {
+  const own = isOnlyParked(entry) ? holds.filter(({ handlers }) => handlers.includes(entry.name)) : []
+  return own.length > 0 && own.every(({ pause }) => pause !== undefined)
+}
+
 function isOnlyParked(entry: Entry): boolean {
   return entry.dead === 0 && entry.parked > 0 && countRetries(entry) === 0
 }
@@ -81,14 +92,15 @@ function entriesOf(handler: HandlerStatus, pauses: readonly PauseState[]): reado
 
   const hasTwoErrors = ofDead !== undefined && failureKind(ofDead.failure) !== failureKind(failure)
   if (hasTwoErrors) return [lettersEntry(handler), { ...handler, dead: 0, parked: 0, part: 'retries' }]
-  return [{ ...handler, since: Math.min(since, ofDead?.since ?? since), part: 'both' }]
+  const errors = omitUndefined({ errors: handler.errors ?? ofDead?.errors })
+  return [{ ...handler, ...errors, since: Math.min(since, ofDead?.since ?? since), part: 'both' }]
 }
 
-function lettersEntry(handler: HandlerStatus): Entry {
+function lettersEntry({ errors, ...handler }: HandlerStatus): Entry {
   const letters: Entry = { ...handler, retrying: 0, waiting: 0, overdue: 0, part: 'letters' }
   if (handler.ofDead !== undefined) return { ...letters, ...handler.ofDead }
   // If there are retries, `failure` is their error, and that of the letters is unknown.
-  return countRetries(handler) > 0 ? { ...letters, failure: '' } : letters
+  return countRetries(handler) > 0 ? { ...letters, failure: '' } : { ...letters, ...omitUndefined({ errors }) }
 }
 
 /** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
@@ -112,6 +124,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed, par
   }
 
   const [first] = entries
+  const others = entries.some(({ errors }) => errors) && { hasOthers: true as const }
   const who = entries.length > 2 ? pluralize(entries.length, 'handler') : entries.map(({ name }) => name).join(' and ')
   const heldGroups = held.length > 0 ? `, ${pluralize(held.length, 'held group')}` : ''
   return {
@@ -120,7 +133,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed, par
     delays: entries.filter((entry) => countRetries(entry) > 0).map(({ name }) => name),
     mood: isYoung ? 'warning' : 'bad',
     text: `${who}: ${countsText(counts)}${heldGroups}`,
-    ...(first?.failure && { failure: { text: first.failure, example: first.example } }),
+    ...(first?.failure && { failure: { text: first.failure, example: first.example, ...others } }),
     details: [
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText(entry)}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
@@ -142,7 +155,7 @@ function rateLimitLines({ planned = [], pauses }: Status): readonly RankedLine[]
   return planned.flatMap(({ name, failed }): readonly RankedLine[] => {
     if (failed === undefined) return []
 
-    const { count: events, failure: text, example, since } = failed
+    const { count: events, failure: text, example, since, errors } = failed
     const isBad = failed.isMost && !pauses.some((pause) => selectsHandler(pause.name, name))
     return [
       {
@@ -150,7 +163,7 @@ function rateLimitLines({ planned = [], pauses }: Status): readonly RankedLine[]
         events,
         mood: isBad ? 'bad' : 'warning',
         text: `${name}: ${events.toLocaleString('en')} failed, and waiting for the rate limit`,
-        failure: { text, example },
+        failure: { text, example, ...(errors && { hasOthers: true }) },
         since,
         details: [],
         next: { screen: '/retries' },
@@ -169,17 +182,23 @@ function pauseLines(status: Status): readonly RankedLine[] {
   return Array.from(Map.groupBy(remaining, whoAndWhy), ([pausedBy, same]) => pauseLine(pausedBy, same, status))
 }
 
-function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handlers, paused }: Status): RankedLine {
+function pauseLine(
+  pausedBy: string,
+  pauses: readonly PauseState[],
+  { at, handlers, paused, holds }: Status,
+): RankedLine {
   const texts = pauses.map((pause) => {
     const events = paused?.byPause[pause.name]
     return pauseText(pause, at) + (events === undefined ? '' : `: ${pausedText(events)}`)
   })
   const retries = handlers
     .filter((handler) => countRetries(handler) > 0 && pauses.some(({ name }) => selectsHandler(name, handler.name)))
-    .map(({ name, retrying, waiting, failure }) => {
+    .map(({ name, retrying, waiting, failure, errors }) => {
       const counts = countsText({ retrying, waiting, dead: 0, parked: 0 })
-      return `${name}: ${counts}${inBrackets(failure)}`
+      return `${name}: ${counts}${inBrackets(errors ? `different errors, such as ${failure}` : failure)}`
     })
+  const held = holds.filter(({ pause }) => pauses.some(({ name }) => name === pause))
+  const details = [...retries, ...holdDetails(held)]
 
   const areSeveral = pauses.length > 1
   return {
@@ -187,7 +206,7 @@ function pauseLine(pausedBy: string, pauses: readonly PauseState[], { at, handle
     delays: pauses.map(({ name }) => name),
     mood: 'bad',
     text: areSeveral ? `${pauses.length} handlers or consumers are paused by ${pausedBy}` : texts.join(),
-    details: areSeveral ? [...texts, ...retries] : retries,
+    details: areSeveral ? [...texts, ...details] : details,
     next: { screen: '/retries' },
     ...earliest(pauses.flatMap(({ operator }) => operator ?? [])),
   }

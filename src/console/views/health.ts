@@ -32,7 +32,7 @@ export async function readHealth(
   const paused = await countPausedEvents(system, read, dev)
   const status = { ...read, paused, concerns: [...lost, ...read.concerns] }
 
-  const { lastLetterAt, deployed, parked } = read
+  const { lastLetterAt, deployed, parked, leftover } = read
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
@@ -51,6 +51,7 @@ export async function readHealth(
       lastLetterAt,
       deployed,
       parked,
+      leftover,
       notes: named,
       causes,
       hasWarnings: status.notes.some(isWarning),
@@ -78,6 +79,7 @@ export async function readHealth(
     lastLetterAt,
     deployed,
     parked,
+    leftover,
     causes,
     notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],
     hasWarnings: notes.length > 0 || planned.some(isWarning),

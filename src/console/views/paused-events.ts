@@ -1,22 +1,31 @@
-import { stateNameInOutbox } from '../../ops/state-names.ts'
+import { stateNameOfRow } from '../../ops/planned-waits.ts'
+import { type NameInHandler, stateNameInOutbox } from '../../ops/state-names.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
-import { type CheckedSystem, selectsHandler } from '../../ops/system.ts'
+import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
+import { type CheckedSystem, consumerPart, selectsHandler } from '../../ops/system.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import type { DevTools } from './api.ts'
-import { readLocalTables } from './local-events.ts'
+import { lineOf, readLocalTables } from './local-events.ts'
 import type { PausedCount, PausedEvents } from './paused-text.ts'
 import { awaitedHandlers } from './timeline-event.ts'
 
 /*
- * How many events wait for a pause to end? They have no ledger row, so `status` does not count them.
+ * How many events wait for a pause to end? Those that a paused handler has yet to run, also after a failure or a redrive,
+ * and those behind them in their groups. The *unstarted* ones have no ledger row, so `status` does not count them.
  *
- *   1. The upper bound is the messages in the consumer's queue, except those that are counted as retrying or waiting.
- *      If the pause covers the whole consumer, that is the count.
- *   2. Under `dev`, the local tables say which of the sent events the paused handlers have not started.
+ *   1. The upper bound is the messages in the consumer's queue, and the parked events of the groups that wait for the pause.
+ *      If the pause covers the whole consumer, and no message is a redrive, that is the count.
+ *   2. Under `dev`, the local tables say which events wait.
  *   3. A worker has no queue, so its count is unknown.
  */
 
-type Status = Pick<InternalStatus, 'pauses' | 'consumers' | 'handlers' | 'planned'>
+type Status = Pick<InternalStatus, 'pauses' | 'consumers' | 'handlers' | 'planned' | 'holds'>
+type Counts = Record<'all' | 'unstarted', PausedCount>
+
+/** One event in one handler. */
+type Delivery = PartialEventNames & { readonly id: string; readonly handler: string; readonly state: NameInHandler }
+
+const IN_QUEUE: readonly NameInHandler[] = ['not started', 'redriven', 'retrying', 'waiting']
 
 /** Returns undefined if nothing is paused. */
 export async function countPausedEvents(
@@ -27,51 +36,90 @@ export async function countPausedEvents(
   const names = status.pauses.map(({ name }) => name)
   if (names.length === 0) return undefined
 
-  const awaited = dev && (await readAwaited(system, dev))
-  const count = (paused: readonly string[]): PausedCount => {
-    const queued = countQueued(system, status, paused)
-    if (awaited === undefined) return queued
+  const deliveries = dev && (await readDeliveries(system, dev))
+  const count = (paused: readonly string[]): Counts => {
+    const { all, unstarted } = countQueued(system, status, paused)
+    if (deliveries === undefined || all.bound === 'at-least') return { all, unstarted }
 
-    const events = awaited.filter((handlers) =>
-      handlers.some((one) => paused.some((name) => selectsHandler(name, one))),
-    )
+    const waiting = findWaiting(deliveries, status, paused)
     // A handler that was added later has not started the older events either, but their messages are gone.
-    return { count: Math.min(events.length, queued.messages) }
+    const countOf = (some: readonly Delivery[]): PausedCount => ({
+      count: Math.min(new Set(some.map(({ id }) => id)).size, all.count),
+    })
+    return { all: countOf(waiting), unstarted: countOf(waiting.filter(({ state }) => state === 'not started')) }
   }
 
-  return { total: count(names), byPause: Object.fromEntries(names.map((name) => [name, count([name])])) }
+  const byPause = Object.fromEntries(names.map((name) => [name, count([name]).all]))
+  return { unstarted: count(names).unstarted, byPause }
 }
 
+const isPaused = (handler: string, paused: readonly string[]): boolean =>
+  paused.some((name) => selectsHandler(name, handler))
+
+const holdsOf = ({ holds }: Status, paused: readonly string[]): Status['holds'] =>
+  holds.filter(({ pause, handler }) => pause !== undefined && isPaused(handler, paused))
+
 /** Rules 1 and 3. */
-function countQueued(
-  system: CheckedSystem,
-  { consumers, handlers, planned = [] }: Status,
-  paused: readonly string[],
-): PausedCount & { readonly messages: number } {
+function countQueued(system: CheckedSystem, status: Status, paused: readonly string[]): Counts {
+  const { consumers, handlers, planned = [] } = status
   const queuesOf = (name: string): readonly string[] =>
     matchConsumer(system.consumers, { name }).consumers.map(({ queueUrl }) => queueUrl)
   const urls = paused.flatMap(queuesOf)
   const queues = consumers.map(({ queue }) => queue).filter(({ queueUrl }) => urls.includes(queueUrl))
   const messages = queues.reduce((sum, { visible, inFlight }) => sum + visible + inFlight, 0)
 
-  const counted = [...handlers.map(({ name, retrying, waiting }) => ({ name, count: retrying + waiting })), ...planned]
+  const started = [...handlers.map(({ name, retrying, waiting }) => ({ name, count: retrying + waiting })), ...planned]
     .filter(({ name }) => queuesOf(name).some((url) => urls.includes(url)))
     .reduce((sum, { count }) => sum + count, 0)
-  const count = Math.max(0, messages - counted)
+  const holds = holdsOf(status, paused)
+  const parked = holds.reduce((sum, hold) => sum + hold.parked, 0)
+  // The consumer parks a redriven event again, but keeps its message until the group can go on.
+  const unparked = Math.max(0, messages - holds.filter(({ state }) => state === 'parked').length)
 
   const isUnknown = paused.some((name) => queuesOf(name).length === 0) || queues.some(({ unread }) => unread)
-  if (isUnknown) return { messages, count, bound: 'at-least' }
-  return count > 0 && paused.some((name) => name.includes('/'))
-    ? { messages, count, bound: 'at-most' }
-    : { messages, count }
+  // An event has one message for each handler to which it was redriven.
+  const hasRedrives = holds.length > 0 || handlers.some((one) => one.paused && isPaused(one.name, paused))
+  const mayBeFewer = hasRedrives || paused.some((name) => name.includes('/'))
+  const bounded = (count: number): PausedCount => {
+    if (isUnknown) return { count, bound: 'at-least' }
+    return count > 0 && mayBeFewer ? { count, bound: 'at-most' } : { count }
+  }
+  return { all: bounded(unparked + parked), unstarted: bounded(Math.max(0, unparked - started)) }
 }
 
-/** Rule 2. Returns, for each sent event, the handlers that have not started it. */
-async function readAwaited(system: CheckedSystem, dev: DevTools): Promise<readonly (readonly string[])[]> {
+/** Rule 2. */
+function findWaiting(deliveries: readonly Delivery[], status: Status, paused: readonly string[]): readonly Delivery[] {
+  const groupOf = ({ handler, source, group, id }: Omit<Delivery, 'state'>): string =>
+    JSON.stringify([consumerPart(handler), source, group ?? id])
+  const held = new Set(holdsOf(status, paused).map(groupOf))
+
+  return [...Map.groupBy(deliveries, groupOf)].flatMap(([group, all]) => {
+    const own = all.filter(({ handler, state }) => IN_QUEUE.includes(state) && isPaused(handler, paused))
+    const first = own.reduce((least, { sequence = 0 }) => Math.min(least, sequence), Number.POSITIVE_INFINITY)
+    const behind = all.filter(({ state, sequence = 0 }) =>
+      state === 'parked' ? held.has(group) : state === 'not started' && (held.has(group) || sequence > first),
+    )
+    return [...own, ...behind]
+  })
+}
+
+async function readDeliveries(system: CheckedSystem, dev: DevTools): Promise<readonly Delivery[]> {
   const { rows, ledgerRows } = await readLocalTables(system)
   const started = Map.groupBy(ledgerRows, ({ id }) => id)
   const files = dev.files()
+
   return rows
     .filter((row) => stateNameInOutbox(row) === 'relayed')
-    .map(({ id, type }) => awaitedHandlers(files, type, started.get(id) ?? []))
+    .flatMap((row): readonly Delivery[] => {
+      const own = started.get(row.id) ?? []
+      const event = lineOf(row)
+      return [
+        ...own.map((one) => ({ ...event, handler: one.name, state: stateNameOfRow(one) })),
+        ...awaitedHandlers(files, row.type, own).map((handler) => ({
+          ...event,
+          handler,
+          state: 'not started' as const,
+        })),
+      ]
+    })
 }

@@ -2,7 +2,9 @@ import { pluralize } from '../../ops/format.ts'
 
 /** `at-most`: other handlers' messages may be included. `at-least`: some could not be counted. */
 export type PausedCount = { readonly count: number; readonly bound?: 'at-most' | 'at-least' }
-export type PausedEvents = { readonly total: PausedCount; readonly byPause: Readonly<Record<string, PausedCount>> }
+
+/** `unstarted` has the events that wait for any pause, and that `status` does not count. */
+export type PausedEvents = { readonly unstarted: PausedCount; readonly byPause: Readonly<Record<string, PausedCount>> }
 
 /** Such as `up to 3 events wait for it`. This file also runs in the browser. */
 export function pausedText({ count, bound }: PausedCount): string {

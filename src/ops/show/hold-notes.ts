@@ -2,8 +2,9 @@ import { holdText, summarizeHold } from '../../base/held-group.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { listHoldsAround } from '../holds/list-holds.ts'
-import { releaseOf } from '../holds/release-advice.ts'
 import { readWorkerHolds } from '../holds/worker-holds.ts'
+import type { PauseState } from '../pause/pause.ts'
+import { adviceFor, withPauses } from '../pause/paused-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
@@ -18,6 +19,7 @@ export async function readHoldNotes(
   { ledgerEntries, row: own }: FoundEvent,
   recipients: Recipients,
   unchecked: SkippedChecks,
+  readingPauses: Promise<readonly PauseState[]>,
 ): Promise<readonly EventNote[]> {
   const held = ledgerEntries.filter(({ row }) => row?.hold !== undefined && !isDone(row))
   const oneForEachHold = new Map(held.map((entry) => [`${entry.ledger.tableName} ${entry.row?.hold}`, entry]))
@@ -29,9 +31,10 @@ export async function readHoldNotes(
   )
   const first = own?.summary.state === 'worker' ? await findFirstInLine(system, own.summary) : own?.summary
   const ofWorkers = await readWorkerHolds(system, first === undefined ? [] : [first])
-  const holds = [...listed.flat().map(summarizeHold), ...ofWorkers]
+  const heads = listed.flat().map(({ head }) => head.item)
+  const holds = withPauses([...listed.flat().map(summarizeHold), ...ofWorkers], heads, await readingPauses)
 
   const workers = ofWorkers.length === 0 ? [] : await readWorkers(system, recipients, unchecked)
   const deployed = [...recipients.all, ...workers].flatMap(handlersOf)
-  return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseOf(hold, deployed).text}.` }))
+  return holds.map((hold) => ({ text: `${holdText(hold)}. ${adviceFor(hold, deployed).text}.` }))
 }

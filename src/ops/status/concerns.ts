@@ -1,14 +1,15 @@
 import { errorName } from '../../base/errors.ts'
-import { type HeldGroup, holdText } from '../../base/held-group.ts'
+import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { isFifo } from '../../base/queue-urls.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
-import { needsRedrive, releaseAllCommand, releaseOf } from '../holds/release-advice.ts'
+import { needsRedrive, releaseAllCommand } from '../holds/release-advice.ts'
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
+import { adviceFor, type PausableHold } from '../pause/paused-letters.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {
   LONGEST_RETENTION_MS,
@@ -27,6 +28,7 @@ import { LATE_MS, type PlannedWaits } from './planned.ts'
 import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
+import { countDeadLetters } from './totals.ts'
 import { verifierConcerns } from './verified.ts'
 
 export type Verdict = {
@@ -262,10 +264,11 @@ function* aboutHandlers(
       text: `${pluralize(copies - leftover, 'message')} in the dead-letter queues, behind copies of resolved dead letters`,
       command: 'dead-letters',
     }
-  if (leftover === 0 && stored + copies > 0)
+  const letters = countDeadLetters({ handlers, consumers, leftover })
+  if (letters > 0)
     yield {
       kind: 'dead',
-      text: pluralize(stored || copies, 'dead letter') + sent + more,
+      text: pluralize(letters, 'dead letter') + sent + more,
       command: 'dead-letters',
       ...omitUndefined({ since }),
     }
@@ -276,24 +279,25 @@ function* aboutHolds(
   deployed: readonly string[],
   items: readonly DeadItem[],
 ): Generator<InternalConcern> {
-  const releaseAll = releaseAllCommand(holds, deployed, items)
-  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: releaseOf(hold, deployed) }))
+  const isDue = (hold: PausableHold): boolean => hold.pause === undefined && needsRedrive(hold, deployed)
+  const releaseAll = releaseAllCommand(holds.filter(isDue), deployed, items)
+  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: adviceFor(hold, deployed) }))
   for (const [n, { hold, release }] of named.entries()) {
     const comesNext = release.text === named[n + 1]?.release.text
     const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`
-    const command = (needsRedrive(hold, deployed) && releaseAll) || release.command
+    const command = (isDue(hold) && releaseAll) || release.command
     yield { kind: 'held', text, since: hold.since, command, ...causeOf([hold]) }
   }
 
   const more = holds.slice(NAMED_HOLDS)
   if (more.length === 0) return
   // The listing has the advice for those that a redrive does not release.
-  const command = (more.every((hold) => needsRedrive(hold, deployed)) && releaseAll) || 'dead-letters'
+  const command = (more.every(isDue) && releaseAll) || 'dead-letters'
   yield { kind: 'held', text: pluralize(more.length, 'more held group'), command, ...causeOf(more) }
 }
 
-function causeOf(holds: readonly HeldGroup[]): Pick<InternalConcern, 'about'> {
-  return holds.every(({ state }) => state === 'dead') ? { about: 'dead-letter' } : {}
+function causeOf(holds: readonly PausableHold[]): Pick<InternalConcern, 'about'> {
+  return holds.every(({ state, pause }) => state === 'dead' && pause === undefined) ? { about: 'dead-letter' } : {}
 }
 
 /**

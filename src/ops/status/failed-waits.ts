@@ -33,6 +33,11 @@ export type FailedWaits = {
   readonly failure: string
   readonly example: string
   /**
+   * The number of different errors, if `failure` is not the only one.
+   * @hidden
+   */
+  readonly errors?: number
+  /**
    * True if more than half of the handler's recent calls failed. A handler that only polls with `retryLater` does not
    * count as failing.
    */
@@ -81,6 +86,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
     since: failed.reduce((first, one) => Math.min(first, one.row.errors?.[0]?.at ?? callsOf(one).since), now),
     failure: main.error,
     example: main.entry.id,
+    ...(kinds.length > 1 && { errors: kinds.length }),
     isMost: rules.some((rule) => rule(handler, now)),
   }
 }

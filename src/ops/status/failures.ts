@@ -1,7 +1,8 @@
-import type { HeldGroup } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
 import { heldGroups } from '../holds/list-holds.ts'
+import type { PauseState } from '../pause/pause.ts'
+import { type PausableHold, waitsForPause, withPauses } from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
@@ -15,10 +16,16 @@ export type HandlerStatus = {
   readonly name: string
   readonly retrying: number
   /**
-   * The number of events that are deferred without using up an attempt, as after `retryLater`. Events that wait for a
-   * rate limit or for their next page of work are not included. `status` reports those in its `planned` field.
+   * The number of events that are deferred without using up an attempt, as after `retryLater`. It includes redriven
+   * dead letters that wait for a pause. Events that wait for a rate limit or for their next page of work are not
+   * included. `status` reports those in its `planned` field.
    */
   readonly waiting: number
+  /**
+   * How many of the waiting events are redriven dead letters that wait for a pause. Absent if there are none.
+   * @hidden
+   */
+  readonly paused?: number
   readonly dead: number
   /** How many of the dead letters have been redriven but not yet picked up by a consumer. Absent if there are none. */
   readonly redriven?: number
@@ -38,10 +45,15 @@ export type HandlerStatus = {
   readonly failure: string
   readonly example: string
   /**
+   * The number of different errors, if `failure` is not the only one.
+   * @hidden
+   */
+  readonly errors?: number
+  /**
    * Describes the dead letters of a handler that also has retrying or waiting events. The top-level `since`, `failure`
    * and `example` then describe only the retrying and waiting events.
    */
-  readonly ofDead?: { readonly since: number; readonly failure: string; readonly example: string }
+  readonly ofDead?: Pick<HandlerStatus, 'since' | 'failure' | 'example' | 'errors'>
   /** When the next retry is due, in epoch milliseconds. */
   readonly nextAt?: number
 }
@@ -49,7 +61,8 @@ export type HandlerStatus = {
 export type Failures = {
   /** The handlers that have unresolved failures, sorted by name. */
   readonly handlers: readonly HandlerStatus[]
-  readonly holds: readonly HeldGroup[]
+  /** If a group only waits for the end of a pause, `pause` is the name of that pause. */
+  readonly holds: readonly PausableHold[]
   /**
    * Each handler's expected backlog: events that wait for a rate limit, or for a paginated handler's next page. Absent
    * if there are none.
@@ -67,6 +80,7 @@ export type GetWaitingEvents = (waits: PlannedWaits) => readonly OpenEvent[]
 export async function readFailures(
   system: CheckedSystem,
   unchecked: SkippedChecks,
+  readingPauses: Promise<readonly PauseState[]>,
 ): Promise<
   Failures & {
     readonly isDelayExpected: IsDelayExpected
@@ -76,7 +90,8 @@ export async function readFailures(
   }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
-  const [{ letters }, ...open] = await Promise.all([
+  const [pauses, { letters }, ...open] = await Promise.all([
+    readingPauses,
     readStoredLetters(system, { unchecked }),
     ...ledgers(system).map((ledger) => readRetriesAndWaits(ledger, unchecked)),
   ])
@@ -98,12 +113,13 @@ export async function readFailures(
 
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
+  const items = letters.map(({ item }) => item)
 
   return {
-    handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
+    handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], pauses, now)),
     lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
-    items: letters.map(({ item }) => item),
-    holds: heldGroups(letters),
+    items,
+    holds: withPauses(heldGroups(letters), items, pauses),
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
     ...omitUndefined({ planned: undefinedIfEmpty(planned) }),
@@ -114,30 +130,44 @@ function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNull
   const oldestFirst = items.toSorted((a, b) => a.since - b.since)
   const causes = [...Map.groupBy(oldestFirst, ({ reason }) => failureKind(reason)).values()]
   const { id = '', reason = '' } = causes.sort((a, b) => b.length - a.length)[0]?.[0] ?? {}
-  return { since: oldestFirst[0]?.since ?? now, failure: reason, example: id }
+  return {
+    since: oldestFirst[0]?.since ?? now,
+    failure: reason,
+    example: id,
+    ...(causes.length > 1 && { errors: causes.length }),
+  }
 }
+
+const PAUSED_REASON = 'redriven, and waiting for the pause to end'
 
 function summarize(
   name: string,
   retries: readonly JudgedRetry[],
   letters: readonly DeadItem[],
+  pauses: readonly PauseState[],
   now: number,
 ): HandlerStatus {
-  const dead = letters.filter(({ state }) => state !== 'parked')
+  const stateOf = (item: DeadItem): 'parked' | 'paused' | 'dead' => {
+    if (item.state === 'parked') return 'parked'
+    return waitsForPause(item, pauses) ? 'paused' : 'dead'
+  }
+  const { dead = [], parked = [], paused = [] } = Object.groupBy(letters, stateOf)
   const waiting = retries.filter(({ state }) => state === 'waiting').length
-  const telling: readonly (Retry | DeadItem)[] = [retries, dead].find(({ length }) => length > 0) ?? letters
+  const open = [...retries, ...paused.map((item) => ({ ...item, reason: PAUSED_REASON }))]
+  const telling = [open, dead].find(({ length }) => length > 0) ?? parked
 
   return {
     name,
     retrying: retries.length - waiting,
-    waiting,
+    waiting: waiting + paused.length,
+    ...omitUndefined({ paused: paused.length || undefined }),
     dead: dead.length,
     ...omitUndefined({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
-    parked: letters.length - dead.length,
+    parked: parked.length,
     overdue: retries.filter(({ isOverdue }) => isOverdue).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
     ...mainFailure(telling, now),
-    ...(retries.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
+    ...(open.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
     ...omitUndefined({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
   }
 }

@@ -1,3 +1,4 @@
+/// <reference lib="dom" />
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,6 +19,15 @@ export const DESK = { width: 1180, height: 720 }
 const WRAPPED_LABELS = `[...document.querySelectorAll('header strong, dt')]
   .filter((one) => one.offsetHeight > 1.5 * parseFloat(getComputedStyle(one).lineHeight))
   .map((one) => one.textContent)`
+
+/** The labels of a phone's table cells that reach into their values, or into the next cell. */
+const OVERPRINTED = `[...document.querySelectorAll('td')]
+  .filter((cell) => {
+    const { width, height } = getComputedStyle(cell, '::before')
+    const [outer, value] = [cell, cell.firstChild].map((one) => one.getBoundingClientRect())
+    return outer.height > 0 && (parseFloat(width) > value.left - outer.left + 1 || parseFloat(height) > outer.height + 1)
+  })
+  .map((cell) => cell.dataset.head)`
 
 /** The headings of the tables that have columns out of view. */
 const CUT_TABLES = `[...document.querySelectorAll('.table')]
@@ -109,6 +119,7 @@ export async function examine(page: Page, name: string): Promise<void> {
     const width = await page.evaluate('document.documentElement.scrollWidth')
     assert.ok(Number(width) <= PHONE.width, `${name} is ${width} pixels wide on a phone`)
     assert.deepEqual(await page.evaluate(WRAPPED_LABELS), [], `${name} on a phone`)
+    assert.deepEqual(await page.evaluate(OVERPRINTED), [], `${name} on a phone`)
     // The page's own policy lets no foreign script in; this one comes through the debugger.
     await page.evaluate(await readFile(AXE, 'utf8'))
     const { violations } = (await page.evaluate('axe.run()')) as {

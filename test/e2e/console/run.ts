@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
+import { repairAfterRollback } from './after-rollback.ts'
 import { hideTab, leadToLog, repairMapping } from './banner.ts'
 import { crashProcess, saveBrokenCode, startBrokenCode } from './broken-code.ts'
 import { findPartOfName, placeLogLines, resumeByCommand, retryWhilePaused, sendWithEnter } from './everyday-actions.ts'
@@ -34,6 +35,8 @@ import { failAgain } from './second-failure.ts'
 import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
 import { followOneOrder } from './three-services.ts'
+import { redriveDeployedPause, redrivePaused, showHeldGroup, showSeveralErrors } from './true-counts.ts'
+import { discardAfterOtherTab, discardHolder, listAtOnce } from './true-dialogs.ts'
 import {
   findExactName,
   listNames,
@@ -44,6 +47,7 @@ import {
   separateOutput,
   setAside,
   showDeployedPause,
+  showTimerGroup,
 } from './true-lists.ts'
 import { reusePort } from './two-systems.ts'
 
@@ -104,6 +108,15 @@ const SCENES = [
   setAside,
   redriveHeldGroup,
   redriveOvertaken,
+  redrivePaused,
+  redriveDeployedPause,
+  showSeveralErrors,
+  showHeldGroup,
+  discardHolder,
+  discardAfterOtherTab,
+  listAtOnce,
+  repairAfterRollback,
+  showTimerGroup,
 ]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {

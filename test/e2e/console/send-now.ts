@@ -45,7 +45,8 @@ export async function closeTwoMonths(page: Page, folder: string): Promise<void> 
     await open(page, 'Overview')
     await page.getByRole('searchbox').fill('close/acme')
     await press(page, 'Search')
-    await page.getByRole('row', { name: 'close/acme' }).getByRole('link').click()
+    // The timer's earlier event is found too, but the current one comes first.
+    await page.getByRole('row', { name: 'close/acme' }).first().getByRole('link').click()
     await shows(page, '"month": 2')
     await examine(page, 'send-now-event')
     await button.click()

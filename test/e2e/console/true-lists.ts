@@ -7,7 +7,7 @@ import { pause } from '../../../src/ops/index.ts'
 import { serveShop } from './deployed.ts'
 import { examine, open, openShop, press, say, send, shows, start, stop } from './kit.ts'
 
-const figure = (page: Page, text: RegExp): Promise<void> => page.locator('.figure', { hasText: text }).waitFor()
+export const figure = (page: Page, text: RegExp): Promise<void> => page.locator('.figure', { hasText: text }).waitFor()
 export const handling = (page: Page, name: string) =>
   page.locator('.handling', { has: page.locator('.line .name', { hasText: name }) })
 
@@ -216,14 +216,33 @@ export async function redriveOvertaken(page: Page, folder: string): Promise<void
   await open(page, 'Dead letters')
 
   await press(page, 'Redrive …')
-  await shows(page, 'Send 0 dead letters again?')
+  await shows(page, 'Nothing would be redriven')
+  await page.getByRole('listitem').filter({ hasText: 'old of group ann is overtaken by new' }).waitFor()
+  assert.ok(await page.getByRole('button', { name: 'Redrive', exact: true }).isDisabled())
+  await examine(page, 'overtaken')
   await shop.write({ key: 'late' })
   await page.locator('td', { hasText: 'late' }).waitFor()
   await shop.touch('fixed')
   await press(page, 'Include, out of order')
   await shows(page, 'Send 1 dead letter again?')
+  assert.equal(await page.getByRole('dialog').getByRole('alert').count(), 0)
   await press(page, 'Redrive')
   await page.getByRole('cell', { name: 'old', exact: true }).waitFor({ state: 'detached' })
   assert.deepEqual(await page.locator('td[data-head=Key]').allTextContents(), ['late'])
   say('an overtaken dead letter is redriven only on request')
+}
+
+export async function showTimerGroup(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, `on('order.placed', 'ship', () => {})`)
+  await shop.write({ timer: 'unpaid/1', group: 'ann', deliverAt: TOMORROW })
+  await open(page, 'Scheduled')
+  await page.locator('td[data-head=Group]', { hasText: 'ann' }).waitFor()
+
+  await page.locator('tbody a').click()
+  await page.locator('dd').getByRole('link', { name: 'ann', exact: true }).waitFor()
+  await press(page, 'Send now')
+  await page.locator('.handling .handled').waitFor()
+  await page.locator('dd').getByRole('link', { name: 'ann', exact: true }).click()
+  await page.locator('td .handled').waitFor()
+  say('a timer shows its group, and joins it when it fires')
 }

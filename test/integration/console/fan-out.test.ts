@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { retriesIn } from '../../../src/console/page/status.ts'
 import { readEffectTotals, readEventDetails } from '../../../src/console/views/event-details.ts'
+import { retriesIn } from '../../../src/console/views/figures.ts'
 import { isPaging } from '../../../src/console/views/fold.ts'
 import { readHealth } from '../../../src/console/views/health.ts'
 import { on } from '../../../src/consumer/index.ts'

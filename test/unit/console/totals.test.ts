@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { totalsOf } from '../../../src/console/page/status.ts'
+import { totalsOf } from '../../../src/ops/status/totals.ts'
 
 it('the dead letter total counts a DLQ shared by several consumers only once', () => {
   const consumer = (queueUrl: string, visible: number) => ({ deadLetters: { queueUrl, visible, inFlight: 1 } })

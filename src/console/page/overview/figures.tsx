@@ -1,33 +1,18 @@
 import { useRef } from 'preact/hooks'
-import { messagesIn } from '../../../ops/status/status-facts.ts'
 import type { ApiResponses } from '../../views/api.ts'
+import { type Figure, figuresOf } from '../../views/figures.ts'
 import { Time } from '../parts.tsx'
-import { totalsOf } from '../status.ts'
 
 /** Shows how many events are in each state. */
 export function Figures({ status }: { readonly status: ApiResponses['status'] }) {
-  const { pending, waiting, workers, consumers, sweepers, dead, paused } = status
-  const totals = totalsOf(status)
-  const queued = messagesIn(consumers.map(({ queue }) => queue))
+  const { pending, sweepers } = status
 
   return (
     <>
       <div class="figures">
-        <Figure name="pending" count={pending.count} more={pending.capped} />
-        {workers.map(({ source, count, capped }) => (
-          <Figure key={source} name={`pending for workers of ${source}`} count={count} more={capped} />
+        {figuresOf(status).map((figure) => (
+          <OneFigure key={figure.name} {...figure} />
         ))}
-        <Figure name="in queues" count={consumers.some(({ queue }) => queue.unread) ? undefined : queued} />
-        <Figure name="retrying" count={totals.retrying} bad />
-        <Figure
-          name="waiting"
-          count={totals.waiting + (paused?.total.count ?? 0)}
-          more={paused?.total.bound === 'at-least' || status.planned?.some(({ capped }) => capped)}
-          fewer={paused?.total.bound === 'at-most'}
-        />
-        <Figure name="dead" count={totals.dead} more={dead.capped} bad />
-        <Figure name="parked" count={totals.parked} bad />
-        <Figure name="scheduled" count={waiting.count} more={waiting.capped} />
       </div>
       <p class="note">
         {pending.oldestMs !== undefined && (
@@ -45,17 +30,7 @@ export function Figures({ status }: { readonly status: ApiResponses['status'] })
   )
 }
 
-type FigureProps = {
-  readonly name: string
-  readonly count: number | undefined
-  /** Whether there are more than `count`. */
-  readonly more?: boolean | undefined
-  /** Whether there may be fewer than `count`. */
-  readonly fewer?: boolean
-  readonly bad?: boolean
-}
-
-function Figure({ name, count, more, fewer, bad }: FigureProps) {
+function OneFigure({ name, count, more, fewer, bad }: Figure) {
   const rate = useRate(count)
   return (
     <div class={bad && count ? 'figure bad' : 'figure'}>

@@ -1,13 +1,14 @@
 import { useContext } from 'preact/hooks'
 import { formatDuration, pluralize } from '../../../ops/format.ts'
+import { totalsOf } from '../../../ops/status/totals.ts'
 import { mergeAlike } from '../../../ops/unchecked.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import type { RootCause, Screen } from '../../views/banner-line.ts'
 import { useApi } from '../api-client.ts'
 import { Collapsible, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
-import { Command, ErrorAlert, eventAddress, LogCommand, Notes, Time, useAbout } from '../parts.tsx'
-import { StatusContext, totalsOf } from '../status.ts'
+import { Command, ErrorAlert, eventAddress, LogCommand, Notes, Sentence, Time, useAbout } from '../parts.tsx'
+import { StatusContext } from '../status.ts'
 
 const STEPS = {
   '/verify': 'Open Verify',
@@ -76,7 +77,8 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
       {causes.map(({ mood, text, failure, since, details, next, shell }) => (
         <li key={JSON.stringify([next, failure?.example])} class={mood}>
           <div>
-            {text}{' '}
+            <Sentence text={text} />
+            {failure?.hasOthers && ', with different errors, such as'}{' '}
             {failure && (
               <a class="failure" href={eventAddress(failure.example)}>
                 {failure.text}

@@ -1,15 +1,14 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
-import { HOW_TO_RELEASE, waitingHandlers } from '../../../base/held-group.ts'
 import type { DeadGroup } from '../../../ops/dead-letters/list-dead-letters.ts'
 import { matchesFailure } from '../../../ops/failure-filter.ts'
 import { failureKind } from '../../../ops/failure-kind.ts'
 import { pluralize } from '../../../ops/format.ts'
-import { absentHandlerOf } from '../../../ops/holds/release-advice.ts'
 import { stateNameInListing } from '../../../ops/state-names.ts'
 import type { DeadItem } from '../../../ops/stored-messages/dead-item.ts'
 import { useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
+import { HeldGroups } from '../held-groups.tsx'
 import {
   ActionButton,
   ErrorAlert,
@@ -24,8 +23,8 @@ import {
   Table,
   Time,
 } from '../parts.tsx'
+import { ResumeAdvice } from '../pause-button.tsx'
 import { ResolveButtons } from '../resolve-buttons.tsx'
-import { SetAside } from '../set-aside.tsx'
 import { StatusContext } from '../status.ts'
 
 /**
@@ -42,12 +41,11 @@ export function DeadLettersScreen() {
 
 function DeadLetters() {
   const { status } = useContext(StatusContext)
-  const counts = status?.handlers.map(({ dead, parked }) => [dead, parked])
+  const counts = status?.handlers.map(({ dead, parked, redriven, paused }) => [dead, parked, redriven, paused])
   const numbers = [status?.dead.count, counts, status?.lastLetterAt].join()
   const { after } = useLocation().query
   const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}
-  const absent = new Set(status?.holds.map((hold) => absentHandlerOf(hold, status.deployed ?? [])))
 
   return (
     <>
@@ -70,32 +68,7 @@ function DeadLetters() {
           ))
         }
       </TruncatedList>
-      {status !== undefined && status.holds.length > 0 && (
-        <section>
-          <h2>Held groups</h2>
-          {Array.from(absent, (handler) =>
-            handler === undefined ? (
-              <p key="" class="note">
-                {HOW_TO_RELEASE}.
-              </p>
-            ) : (
-              <SetAside key={handler} handler={handler} again={again} />
-            ),
-          )}
-          <Table
-            rows={status.holds}
-            keyOf={({ id, handler }) => `${handler} ${id}`}
-            empty=""
-            columns={{
-              Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
-              'Held by': ({ handler }) => <Name text={handler} />,
-              Parked: ({ parked }) => pluralize(parked, 'event'),
-              'Handlers that wait': (hold) => <Name text={waitingHandlers(hold).join(', ')} />,
-              Since: ({ since }) => <Time at={since} />,
-            }}
-          />
-        </section>
-      )}
+      <HeldGroups items={items ?? []} again={again} />
       <section>
         <Loading data={data} error={error} />
         <Table
@@ -111,7 +84,10 @@ function DeadLetters() {
           }}
         />
         {hidden > 0 && (
-          <p class="note">SQS hides {pluralize(hidden, 'more message')}: it shows only ten of each group.</p>
+          <p class="note">
+            SQS counts {pluralize(hidden, 'more message')} than it has returned. It returns only ten of each group, and
+            none that another process is reading. Its count can also be a minute old.
+          </p>
         )}
         <SkippedCheckNotes parts={unchecked} />
         <NextPageLink path="/dead-letters" after={next} />
@@ -134,6 +110,9 @@ function KindOfFailure({ group, items, isWholeList, again }: KindProps) {
   const own = ofHandler.filter((item) => stateNameInListing(item) !== 'parked' && failureKind(item.reason) === failure)
   const reason = own.find(({ id }) => id === example)?.reason
   const onTheWay = own.filter((item) => !['dead', 'unknown'].includes(stateNameInListing(item)))
+  const isRedriven = own.length > 0 && own.every(({ redriven }) => redriven)
+  const { pauses = [] } = useContext(StatusContext).status ?? {}
+  const pause = isRedriven ? pauses.find(({ name }) => `${handler}/`.startsWith(`${name}/`)) : undefined
   const isExactFilter =
     isWholeList &&
     failure !== '' &&
@@ -150,6 +129,7 @@ function KindOfFailure({ group, items, isWholeList, again }: KindProps) {
         {group.count > 1 && reason !== failure && 'The other errors differ at most in ids, numbers and names. '}
         <a href={eventAddress(example)}>Show the first event</a>
       </p>
+      {pause && <ResumeAdvice name={pause.name} why="These were redriven, and wait for it." />}
       <ResolveButtons
         select={{ handler, ids: own.map(({ id }) => id) }}
         onTheWay={onTheWay.map(({ id }) => id)}

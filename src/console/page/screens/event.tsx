@@ -22,6 +22,7 @@ import {
   Name,
   NameList,
   Notes,
+  Sentence,
   SkippedCheckNotes,
   StateLabel,
   useAbout,
@@ -94,7 +95,7 @@ function EventOf() {
             <FailedStarts event={event} />
             {event.notes.map((note) => (
               <p key={note} class={event.lost && 'failure'}>
-                {note}
+                <Sentence text={note} />
               </p>
             ))}
             {event.logCommands.map((shell) => (

@@ -12,7 +12,7 @@ import {
 } from '../../../ops/verify/format-findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { ErrorAlert, eventAddress, NameList, nameOf, SkippedCheckNotes, Table, Time } from '../parts.tsx'
+import { ErrorAlert, eventAddress, NameList, nameOf, Sentence, SkippedCheckNotes, Table, Time } from '../parts.tsx'
 import { OvertakenGroups, RepairButtons } from './repair-buttons.tsx'
 
 type RunResultProps = {
@@ -41,7 +41,7 @@ export function RunResult({ run, again, children }: RunResultProps) {
       <ErrorAlert text={error} />
       {result?.warnings?.map((warning) => (
         <p key={warning} class="failure">
-          {warning}
+          <Sentence text={warning} />
         </p>
       ))}
       {result && <Counts result={result} run={run} />}
@@ -82,7 +82,9 @@ function Counts({ result, run }: { readonly result: VerifyResult; readonly run: 
   return (
     <>
       {lines.map((line) => (
-        <p key={line}>{line}</p>
+        <p key={line}>
+          <Sentence text={line} />
+        </p>
       ))}
       <SkippedCheckNotes parts={unchecked} />
     </>

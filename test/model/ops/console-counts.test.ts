@@ -1,0 +1,137 @@
+import { expect, it } from 'vitest'
+import { seededRandom } from '../../../src/cli/demo/chance.ts'
+import type { DevTools } from '../../../src/console/views/api.ts'
+import { figuresOf, retriesIn } from '../../../src/console/views/figures.ts'
+import { readHealth } from '../../../src/console/views/health.ts'
+import { permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { discard, listDeadLetters, listRetries, pause, redrive, resume } from '../../../src/ops/index.ts'
+import { selectsHandler } from '../../../src/ops/system.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
+import { typeIn } from '../../support/setups/wired-cli.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { seeds } from '../runs.ts'
+
+/*
+ * An operator pauses, redrives and discards at random. After each step, the overview's numbers must equal those of the
+ * lists and of `status`. At the end, the events that wait for a pause must be those that run after it.
+ */
+
+const NAMES = ['mail', 'ship']
+const PAUSES = ['c', 'c/mail', 'c/ship']
+const STEPS = 25
+const ERRORS = ['not found', 'no truck']
+
+const outline = { name: 'c', handlers: NAMES.map((name) => ({ name, types: ['order.placed'] })) }
+const DEV = { files: () => [{ outline }], unhandled: () => [] } as unknown as DevTools
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
+
+async function compare(shop: WiredShop, paused: ReadonlySet<string>, timers: number): Promise<void> {
+  const { system } = shop
+  const status = await readHealth(system, undefined)
+  const figures = Object.fromEntries(figuresOf(status).map(({ name, count }) => [name, count]))
+  const { items: letters, holds = [] } = await listDeadLetters(system)
+  const { items: retries } = await listRetries(system)
+
+  const isPaused = (handler: string): boolean => [...paused].some((name) => selectsHandler(name, handler))
+  const waitForPause = letters.filter(({ redriven, handler }) => redriven && isPaused(handler))
+  const dead = letters.filter((item) => item.state === 'dead' && !waitForPause.includes(item))
+  const parked = letters.filter(({ state }) => state === 'parked')
+  const retrying = retries.filter(({ state }) => state === 'retrying')
+  const waiting = [...retries.filter(({ state }) => state === 'waiting'), ...waitForPause]
+  const [{ queue } = expect.unreachable()] = status.consumers
+
+  expect(figures).toEqual({
+    pending: 0,
+    'in queues': queue.visible + queue.inFlight,
+    retrying: retrying.length,
+    waiting: waiting.length + (status.paused?.unstarted.count ?? 0),
+    dead: dead.length,
+    parked: new Set(parked.map(({ id }) => id)).size,
+    scheduled: timers,
+  })
+  expect(retriesIn(status)).toBe(retries.length)
+  expect(sum(holds.map((hold) => hold.parked))).toBe(figures['parked'])
+
+  const inBanner = status.causes.map(({ text }) => Number(/: (\d+) dead/.exec(text)?.[1] ?? 0))
+  expect(sum(inBanner)).toBe(dead.length)
+  for (const { text, failure } of status.causes.filter(({ text }) => /: \d+ dead/.test(text))) {
+    const errors = dead.filter(({ handler }) => text.includes(handler)).map(({ reason }) => reason)
+    if (!failure?.hasOthers) expect(new Set(errors)).toEqual(new Set([failure?.text]))
+  }
+
+  const { words } = await typeIn(shop, 'status')
+  for (const name of NAMES.map((one) => `c/${one}`)) {
+    const row = [retrying, waiting, dead, parked].map((items) => items.filter(({ handler }) => handler === name).length)
+    if (sum(row) > 0) expect(words).toContain(`${name} ${row.join(' ')} `)
+  }
+  expect(Number(/! (\d+) dead letter/.exec(words)?.[1] ?? 0)).toBe(dead.length)
+}
+
+it.each(seeds(50))('the overview agrees with the lists and with `status`, seed %i', async (seed) => {
+  const random = seededRandom(seed)
+  const pick = <One>(all: readonly One[]): One => all[Math.floor(random() * all.length)] as One
+  const shop = openWiredShop({ names: NAMES, seed, handler: { maxAttempts: 50 } })
+  const { system } = shop
+  const paused = new Set<string>()
+  let [keys, timers] = [0, 0]
+
+  shop.handle = () => {
+    const luck = random()
+    if (luck < 0.35) throw permanentError(pick(ERRORS))
+    if (luck < 0.42) throw new Error('timeout')
+    if (luck < 0.47) throw retryLater({ seconds: 60, reason: 'later' })
+  }
+  const select = async () => {
+    const { items } = await listDeadLetters(system)
+    const one = pick(items.filter(({ state, redriven }) => state === 'dead' && !redriven))
+    return one === undefined || random() < 0.3 ? { all: true as const } : { ids: [one.id], handler: one.handler }
+  }
+  const write = () => shop.write({ key: String(++keys), group: pick(['a', 'a', 'b', undefined]) })
+  const sendAgain = async () => redrive(system, { ...ANN, select: await select() })
+  const actions = [
+    ...[write, write, write, write, sendAgain, sendAgain],
+    async () => discard(system, { ...WHY, select: await select() }),
+    () => shop.write({ timer: `timer ${++timers}`, deliverAt: shop.clock.now() + 30 * DAY }),
+    () => {
+      const name = pick(PAUSES)
+      paused.add(name)
+      return pause(system, { ...ANN, name })
+    },
+    async () => {
+      const name = pick(PAUSES)
+      paused.delete(name)
+      await resume(system, { name })
+      await shop.run(6 * MINUTE)
+    },
+  ]
+
+  for (let step = 0; step < STEPS; step += 1) {
+    await pick<() => Promise<unknown>>(actions)()
+    // A consumer notices a pause after some seconds.
+    shop.skip(11_000)
+    await shop.run()
+    await compare(shop, paused, timers)
+  }
+
+  // Leave one pause, and let everything else come to rest.
+  const [name = 'c/ship', ...others] = paused
+  await pause(system, { ...ANN, name })
+  for (const other of others) await resume(system, { name: other })
+  shop.fix()
+  shop.skip(11_000)
+  await redrive(system, { ...ANN, select: { all: true } })
+  await write()
+  await shop.run(HOUR)
+
+  const local = (await readHealth(system, DEV)).paused?.byPause[name]
+  const deployed = (await readHealth(system, undefined)).paused?.byPause[name]
+  const before = shop.done.length
+  await resume(system, { name })
+  await shop.run(HOUR)
+  const ran = new Set(shop.done.slice(before).map((run) => run.split(' ')[1])).size
+
+  expect(local).toEqual({ count: ran })
+  if (deployed?.bound === 'at-most') expect(deployed.count).toBeGreaterThanOrEqual(ran)
+  else expect(deployed).toEqual({ count: ran })
+})
