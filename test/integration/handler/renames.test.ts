@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { describeState } from '../../../src/console/views/describe-state.ts'
 import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
-import { pause } from '../../../src/ops/index.ts'
+import { listDeadLetters, pause, redrive, verify } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, type Match, refused } from '../../support/faults/wire.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
-import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const READS_LIST = asks('BatchGetItem', '! versions')
 const WRITES_LIST = asks('UpdateItem', '! versions')
@@ -57,6 +57,60 @@ it('a role that may not write the list still skips what the old name has finishe
   rename(shop)
   await shop.run(HOUR)
   expect(shop.done).toEqual(['book a', 'mail a'])
+})
+
+it('a handler does not skip the rest of its own pages because a rival has finished the event', async () => {
+  const shop = openWiredShop({ names: ['book', 'mail'], handler: { maxAttempts: 99 }, canExit: true })
+  shop.fix()
+  await shop.order(['first'])
+  shop.handle = (run) => {
+    if (run.handler === 'book') return undefined
+    return run.handler === 'book-load' && run.ctx.cursor === undefined ? run.ctx.commit([], { next: '2' }) : fail(run)
+  }
+  const deploy = async (name: string): Promise<void> => {
+    shop.deploy({ names: [name, 'mail'], handler: { maxAttempts: 99 } })
+    await shop.run(10 * MINUTE)
+  }
+  await shop.write({ key: 'a' })
+  await deploy('book-load')
+  const endDenial = shop.consumer.always(READS_LIST, DENIED)
+  await deploy('book')
+  endDenial()
+  await deploy('book-load')
+
+  expect(shop.done).toEqual(['book first', 'mail first', 'book-load a', 'book a'])
+  expect(JSON.stringify(await listDeadLetters(shop.system))).toContain('c/book began this event')
+})
+
+it('a parked duplicate is skipped hours after a rename, even if its producer has set a later time', async () => {
+  const shop = openWiredShop({ names: ['book', 'mail'], canExit: true })
+  shop.failOnly('mail b')
+  const id = await shop.write({ key: 'a', group: 'g', time: new Date(shop.clock.now() + 24 * HOUR) })
+  await shop.order(['b'], 'g')
+  rename(shop)
+  await shop.order(['c'])
+  shop.duplicate(id)
+  await shop.run(3 * HOUR)
+
+  shop.fix()
+  await redrive(shop.system, { ...ANN, select: { handler: 'c/mail' } })
+  await shop.run(HOUR)
+  expect(await shop.listed()).toEqual([])
+  expect(shop.done.filter((run) => run.startsWith('book'))).toEqual(['book a', 'book b', 'book-load c'])
+})
+
+it('`verify` does not report an event that the new name has left to the old one in a canary', async () => {
+  const shop = openWiredShop({ names: ['mail', 'book'], canExit: true })
+  shop.fix()
+  await shop.order(['a'])
+  shop.deploy({ names: ['mail', 'book-load'] })
+  await shop.order(['b'])
+  expect(shop.done).toEqual(['mail a', 'book a', 'mail b'])
+
+  shop.deploy()
+  await shop.run(HOUR)
+  expect(shop.done.at(-1)).toBe('book b')
+  expect(await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true })
 })
 
 it('a role that may not read the list still sees a pause', async () => {

@@ -216,6 +216,7 @@ describe.each(RUNNERS)('a %s', (runner) => {
     expect(new Set(site.rows().flatMap(({ name, runs }) => (runs > 0 ? name : []))).size).toBe(2)
     expect(site.effects).toHaveLength(120)
     expect(new Set(site.effects).size).toBe(120)
+    expect(await site.retries()).toEqual([])
   })
 
   it('gives a full queue to different work that replaces a handler, after a wait of 10 seconds', async () => {

@@ -124,7 +124,8 @@ it.each(RUNNERS)(
       site.deploy(NEWER)
       write(site)
       await site.pass(MINUTE)
-      for (const command of [COMMANDS.redrive, COMMANDS.repair]) {
+      // A repaired event becomes a dead letter if its last attempt had already failed.
+      for (const command of [COMMANDS.redrive, COMMANDS.repair, COMMANDS.redrive]) {
         await site.operate(command)
         await site.until(() => missing().length === 0, 3 * MINUTE)
       }
