@@ -9,6 +9,7 @@ import { type Alarm, consumerAlarm, goesOff, type Periods } from '../../support/
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
+import { upTo } from '../../support/up-to.ts'
 
 const PERIOD = 5 * MINUTE
 
@@ -102,7 +103,9 @@ it('a healthy week with retries and deployments fires no alarm', async () => {
   const { fired, shop } = await simulate(7 * DAY + HOUR, async ({ shop, write }, minute) => {
     shop.handle = (run) => run.event.key?.startsWith('flaky') && run.ctx.attempt < 5 && fail(run)
     if (minute % 30 === 0) await write(`${minute % 120 === 0 ? 'flaky' : 'plain'}-${minute}`, `g${minute % 7}`)
-    if (minute % 240 === 5) shop.deploy({ names: minute % 480 === 5 ? ['pay', 'mail'] : ['pay'] })
+    // Every second day adds a handler. A deployment that takes one away would be a rollback, which fires Unverified.
+    const added = upTo(Math.floor((minute * MINUTE) / (2 * DAY))).map((n) => `mail-${n}`)
+    if (minute % 240 === 5) shop.deploy({ names: ['pay', ...added] })
   })
 
   expect(shop.runs.length - shop.done.length).toBeGreaterThan(280)
