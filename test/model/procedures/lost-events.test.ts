@@ -132,7 +132,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await expectOnlyLate(shop, missed, 'confirm skipped')
   })
 
-  it('after a rename, discarding the retry of the old name runs no event twice', async () => {
+  it('after a rename, `verify` reports the retry of the old name until all steps are done', async () => {
     const shop = openShop(seed)
     const { app } = shop
     await shop.start()
@@ -145,11 +145,16 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await shop.pass(10 * MINUTE)
 
     const page = await shop.read(`${PAGE}#after-a-rename`)
-    const { words } = await shop.type('verify --after-seconds 0', 1)
-    expect(words).toContain('shop/mail took some events in place of shop/confirm')
-    page.says('`discard` it by its id, with `--handler` and `--retrying`')
-    await page.type(`discard ${idOf(shop, 'retrying')} --handler shop/confirm --retrying --reason renamed --yes`)
-    expect(await shop.redriveAndFinish()).toEqual({})
+    expect((await shop.type('verify --after-seconds 0', 1)).words).toContain(idOf(shop, 'retrying'))
+    page.says('First finish the steps of [Rename a handler]')
+    await page.type('redrive --handler shop/mail --out-of-order --yes')
+    await shop.pass(10 * MINUTE)
+    await page.next('discard --handler shop/confirm --retrying')
+
+    // The handler lets its groups go on behind a dead letter.
+    const { late = [], ...rest } = await shop.redriveAndFinish()
+    expect({ ...rest, late: late.filter((one) => one !== 'confirm retrying') }).toEqual({ late: [] })
+    await shop.type('verify --after-seconds 60')
   })
 
   it('a replay repeats only the selected handler, writes no follow-up event, and ends with the newest event', async () => {
