@@ -62,6 +62,14 @@ describe('a schema that filters or sorts a list', () => {
   })
 })
 
+it('does not store an item that a transform puts into an empty list', async () => {
+  const tags = v.pipe(
+    v.array(v.string()),
+    v.transform((all) => (all.length > 0 ? all : ['none'])),
+  )
+  expect(await storedOrRefused(v.object({ tags }), { tags: [] })).toEqual({ tags: [] })
+})
+
 describe('a value that a transform takes from another property', () => {
   const zod = (floor: z.ZodType) => z.object({ street: z.string(), floor })
   const valibot = (floor: v.GenericSchema) => v.object({ street: v.string(), floor })
