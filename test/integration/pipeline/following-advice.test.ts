@@ -219,7 +219,7 @@ describe('a handler that follows the advice', () => {
       ],
     })
     await aws.advanceTime(2 * HOUR)
-    expect(logger.warn).toHaveBeenCalledWith(expect.stringContaining('To move or repeat an event'), expect.anything())
+    await expect(handle.mock.results[0]?.value).rejects.toThrow(/the event being handled.*`timer`/)
 
     const cancels = [{ source: 'bank', key: 'b' }]
     handle.mockImplementation(({ data }, ctx) =>

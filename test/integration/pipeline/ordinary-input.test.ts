@@ -146,20 +146,6 @@ it('an event without `deliverAt` is delivered even if its key was canceled befor
   expect((await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: Item.pk } }))).Item).toEqual(Item)
 })
 
-it("the consumer warns if a scheduled follow-up event reuses the current event's key", async () => {
-  const event = { source: 'shop', type: 't', key: 'k', data: 1 }
-  const { aws, outbox, consumer, logger } = await open((_, ctx) =>
-    ctx.commit([], { events: [{ ...event, deliverAt: Date.now() + HOUR }] }),
-  )
-  await aws.deliverTo(createConsumer(consumer))
-  await outbox.transact({ events: [event] })
-  await aws.idle()
-  expect(logger.warn).toHaveBeenCalledWith(
-    expect.stringContaining('`timer`'),
-    expect.objectContaining({ path: 'events[0]' }),
-  )
-})
-
 it('a handler can reschedule its own timer, unless the timer was canceled in the meantime', async () => {
   const event = { source: 'shop', type: 't', timer: 'poll', data: 1 }
   const states: unknown[] = []

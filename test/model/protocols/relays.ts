@@ -95,6 +95,14 @@ export function firing(set: Call, acts: readonly (Call | 'sweep' | 'wake-up')[])
     given: [transact(set)],
     acts: acts.map((act) => (typeof act === 'string' ? { sweep, 'wake-up': relay(events) }[act] : transact(act))),
     memory,
+    *repairs() {
+      const inState = (state: string): Item[] => events().filter(({ shard }) => rowState(shard?.S) === state)
+      const scheduled = new Set(inState('waiting').map(({ id }) => id?.S))
+      yield* setting.repairs()
+      // A timer that the sweeper has moved into its group is a new row, which the stream delivers.
+      const joined = (): Item[] => inState('pending').filter(({ id, sk }) => sk?.S !== '-' && scheduled.has(id?.S))
+      if (joined().length > 0) yield relay(joined)
+    },
     checkEnd: () => {
       setting.checkEnd()
       for (const { id, pk, shard, canceled } of events()) {

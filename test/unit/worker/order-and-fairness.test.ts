@@ -188,8 +188,9 @@ describe('a worker that polls the outbox table', () => {
     const worker = kit.start([kit.handler('h')], { ignore: ['order.seen'] })
     await kit.drain(1000)
     await worker.stop()
-    for (const { expires } of kit.rows.items())
-      expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
+    const events = kit.rows.items().filter(({ id }) => id !== undefined)
+    const days = events.map(({ expires }) => Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400))
+    expect(days).toEqual([7, 7])
   })
 
   it('does not try to claim an event that it is already handling', async () => {

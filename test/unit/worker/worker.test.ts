@@ -5,7 +5,7 @@ import type { Event } from '../../../src/event/event.ts'
 import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
-import { rowKey, workerShard } from '../../../src/table/row.ts'
+import { rowKey, WORKERS_PK, workerShard } from '../../../src/table/row.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { proves } from '../../support/project/cases.ts'
 import { withoutManifests } from '../../support/services/ledger-rows.ts'
@@ -191,7 +191,8 @@ describe('a worker that polls the outbox table', () => {
   it('leaves events untouched while the ledger is unavailable', proves('ledger-unreachable'), async () => {
     const kit = openWiredWorkers()
     await kit.write(...Array.from({ length: 50 }, (_, n) => ({ key: `k${n}`, data: `k${n}` })))
-    const before = JSON.stringify(kit.rows.items())
+    const eventRows = () => JSON.stringify(kit.rows.items().filter(({ pk }) => pk?.S !== WORKERS_PK))
+    const before = eventRows()
     const attempts: number[] = []
     let down = true
     const ledger: WiredWorkers['ledger'] = {
@@ -202,7 +203,7 @@ describe('a worker that polls the outbox table', () => {
     const end = kit.clock.now() + 60_000
     await kit.until(() => kit.clock.now() >= end)
     expect(attempts).toEqual([])
-    expect(JSON.stringify(kit.rows.items())).toBe(before)
+    expect(eventRows()).toBe(before)
     down = false
     await kit.until(() => waiting(kit) === 0)
     await worker.stop()

@@ -247,7 +247,7 @@ describe('`replay --missing`', () => {
     skip(days * DAY)
     await run()
     const { unchecked, mayBeLost } = await replay(system, MISSING)
-    expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
+    expect(unchecked).toEqual([expect.stringContaining('they have expired')])
     expect(mayBeLost).toBe(days > 0 || undefined)
     const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
     expect(recent.unchecked).toEqual(undefined)

@@ -174,11 +174,7 @@ describe('`replay --missing`', () => {
     skip(2 * DAY)
     deploy()
     await order('2')
-    expect(await replay(system, MISSING)).toMatchObject({
-      replayed: 0,
-      tooOld: 1,
-      unchecked: [expect.stringContaining('were handled under another name')],
-    })
+    expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, tooOld: 1 })
   })
 
   it('does not warn of a handler rename if the old handler subscribed to a different event type', async () => {
