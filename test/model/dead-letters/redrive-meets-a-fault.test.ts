@@ -50,6 +50,28 @@ describe('a dead letter of another producer', () => {
     expect(await shop.listed()).toEqual([])
   })
 
+  it('is sent, with a warning, if the declared handler lacks the type that `decode` gave it', async () => {
+    const shop = await openDead(['a'])
+    await redriveWith(shop, () => ({ id: 'x', source: 'old', type: 'unknown', data: null }))
+    shop.deploy({ decode: working })
+    const declaring = (name: string) => ({
+      ...shop.system,
+      consumers: shop.system.consumers.map((one) => ({
+        ...one,
+        handlers: [name],
+        takes: { [name]: ['order.placed'] },
+      })),
+    })
+
+    expect(await redrive(declaring('c/other'), { ...ANN, select: { all: true } })).toMatchObject({ done: 0, kept: 1 })
+    expect(await redrive(declaring('c/pay'), { ...ANN, select: { all: true } })).toMatchObject({
+      done: 1,
+      warnings: [expect.stringContaining('c/pay does not take unknown')],
+    })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay a'])
+  })
+
   it('stays listed if only the copy in the DLQ is redriven after the fix', async () => {
     const shop = await openDead(['a'])
     await redriveWith(shop, throwing)
