@@ -139,10 +139,13 @@ describe('before the new version has run', () => {
       expect((await redrive(world.system, ALL)).warnings).toBeUndefined()
       await world.deploy(next)
       expect((await redrive(world.system, { ...ALL, as: 'shop/charge' })).warnings).toBeUndefined()
-      for (const dryRun of [true, false])
-        expect((await redrive(world.system, { ...ALL, dryRun })).warnings).toEqual([
-          expect.stringContaining('--handler shop/pay --as'),
+      for (const dryRun of [true, false]) {
+        const outcomes: RedriveOutcome[] = []
+        await redrive(world.system, { ...ALL, dryRun, onOutcome: (one) => outcomes.push(one) })
+        expect(outcomes).toMatchObject([
+          { handler: 'shop/pay', outcome: 'kept', note: expect.stringContaining('its new name with --as') },
         ])
+      }
     },
   )
 

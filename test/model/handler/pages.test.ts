@@ -360,6 +360,8 @@ it("a worker finishes all pages of a rate-limited fan-out before the group's nex
 })
 
 describe('a paginated fan-out handler on an SQS queue', () => {
+  /** The pages' events have no keys, so a replay is refused unless the handler says what it writes. */
+  const ONLY_ITEMS = { options: { eventsAgain: false } }
   const replay = (site: ReturnType<typeof open>, more = {}) =>
     site.operate((system) =>
       ops.replay(system, {
@@ -464,7 +466,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
   })
 
   it('restarts at the first page when a handled event is replayed', async () => {
-    const site = open()
+    const site = open(undefined, ONLY_ITEMS)
     await site.settle()
     await replay(site)
     await site.settle()
@@ -474,7 +476,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
   })
 
   it('ignores a leftover cursor in the ledger when a handled event is replayed', async () => {
-    const site = open()
+    const site = open(undefined, ONLY_ITEMS)
     await site.settle()
     const item = site.ledger.items().find(({ sk }) => sk?.S === 'c/fan')
     expect(item).not.toHaveProperty('firstCursor')
@@ -488,7 +490,10 @@ describe('a paginated fan-out handler on an SQS queue', () => {
 
   it('restarts at the first page if a failed replay is discarded and then repeated', async () => {
     let isBroken = false
-    const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
+    const site = open(
+      ({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()),
+      ONLY_ITEMS,
+    )
     await site.settle()
     isBroken = true
     await replay(site)

@@ -21,6 +21,15 @@ const HELD: readonly Step[] = [
 ]
 const HANDLED: readonly Step[] = [{ do: 'write', group: 'g' }, { do: 'write', group: 'g' }, wait]
 
+it('a dead letter runs once its handler is back, even if the consumer has had no message since', async () => {
+  const { violations } = await play({
+    seed: 0,
+    batch: 1,
+    steps: [{ do: 'write', group: 'g', loose: ['permanent'] }, wait, { do: 'remove or restore' }, ...HANDLED],
+  })
+  expect(violations).toEqual([])
+})
+
 it.for<[string, readonly Step[], Command]>([
   ['`redrive --all`', HELD, { do: 'redrive', target: { all: true } }],
   ['`redrive --as`', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],

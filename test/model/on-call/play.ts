@@ -1,4 +1,4 @@
-import { resume } from '../../../src/ops/index.ts'
+import { type RedriveOutcome, redrive, resume } from '../../../src/ops/index.ts'
 import { runCommand } from './commands.ts'
 import { LANES, type Plan, type Step } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
@@ -21,11 +21,26 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
     },
     () => runCommand(world, { do: 'redrive --as' }),
     () => runCommand(world, { do: 'redrive', target: { all: true } }),
+    () => redriveRestored(world),
     world.settle,
     () => checkEnd(world),
   ]
   for (const act of acts) if (world.violations.length === 0) await act()
   return { ...world, cuts }
+}
+
+/** `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then. */
+async function redriveRestored(world: World): Promise<void> {
+  const kept: RedriveOutcome[] = []
+  const onOutcome = (one: RedriveOutcome): void => {
+    if (one.outcome === 'kept' && one.note?.endsWith("since the consumer's last message, redrive by id")) kept.push(one)
+  }
+  const select = { handler: world.handlerOf('loose') }
+  await world.operate((system) => redrive(system, { select, by: 'me', dryRun: true, onOutcome }))
+  for (const { id } of kept) {
+    const event = world.record.written.findIndex((one) => one.id === id)
+    await runCommand(world, { do: 'redrive', target: { event, lane: 'loose' } })
+  }
 }
 
 /** Ends all pauses, and lets the consumer empty its queue. */
