@@ -2,7 +2,12 @@ import type { ItemWithBody } from '../ops/dead-letters/read-bodies.ts'
 import type { Io } from './io.ts'
 import { type Block, jsonText, printReport } from './report.ts'
 
-/* Prints dead letters with their data while they are read, because all of them may not fit into memory. */
+/*
+ * Prints dead letters with their data while they are read, because all of them may not fit into memory.
+ *
+ * After an error, the JSON document stays unfinished on purpose. The command exits with 1 whenever it lists anything, so
+ * scripts ignore its exit code, and would take a closed document for the whole list.
+ */
 
 export type DataPrinter = {
   /** Resolves once the reader of the output has taken the page. */

@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
 import { listWithPages } from '../../../src/ops/dead-letters/list-dead-letters.ts'
 import { listDeadLetters } from '../../../src/ops/index.ts'
-import { asks } from '../../support/faults/wire.ts'
+import { asks, refused } from '../../support/faults/wire.ts'
 import { writeLarge } from '../../support/setups/held-shop.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'
@@ -45,6 +45,16 @@ describe('`dead-letters --data`', () => {
     const shop = await open()
     const { out } = await typeIn(shop, 'dead-letters --data --json')
     expect(JSON.parse(out)).toEqual(await listDeadLetters(shop.system, { data: true }))
+  })
+
+  it('prints nothing that passes for the whole list if a read fails partway', async () => {
+    const shop = await openHeld()
+    const isBodyRead = asks('BatchGetItem', '! body')
+    let reads = 0
+    shop.operator.always((request) => isBodyRead(request) && ++reads > 1, refused('AccessDeniedException'))
+    const { out, code } = await typeIn(shop, 'dead-letters --data --json')
+    expect([code, out.includes('secret-')]).toEqual([2, true])
+    expect(() => JSON.parse(out)).toThrow(SyntaxError)
   })
 
   it('prints the data for each handler, and then the summary', async () => {
