@@ -25,7 +25,7 @@ const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
 /** The faults begin when so many events are parked, one is worn out and one blocked, or after so many writes. */
 const PARKED_AT_FIRST = 3
-const MOST_WRITES = { hold: 240, block: 40, retry: 40 }
+const MOST_WRITES = { hold: 240, block: 40, retry: 40, rename: 40 }
 const POLL_MS = 1000
 /** How many violations are traced. */
 const TRACED = 5
@@ -43,7 +43,7 @@ export type IterationResult = {
 export async function runIteration(options: RigOptions, seconds: number): Promise<IterationResult> {
   const rig = await openRig(options)
   try {
-    await Promise.all([holdGroups(rig), blockNeighbor(rig), retryEvents(rig)])
+    await Promise.all([holdGroups(rig), blockNeighbor(rig), retryEvents(rig), meetRivals(rig)])
     await rig.tighten()
     await rage(rig, seconds)
     await rig.layer.quiet()
@@ -55,6 +55,7 @@ export async function runIteration(options: RigOptions, seconds: number): Promis
     // Redrives delete letters. So data that has come back is looked for before them too.
     const early = audit(await readObservations(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
     await drain(rig)
+    await insist(rig.discardOldNames)
     const observations = await readObservations(rig.aws, rig.journal, rig.left())
     const { verified, unverified } = await verifyIteration(rig)
     const violations = [...early, ...audit(observations), ...unverified].map((violation, n) => {
@@ -122,12 +123,21 @@ async function retryEvents({ aws, retry, journal }: Rig): Promise<void> {
   }
 }
 
+/** Writes events for the renamed handlers, until one has met both names. More of them follow under faults. */
+async function meetRivals({ aws, rename, journal }: Rig): Promise<void> {
+  for (let writes = 0; writes < MOST_WRITES.rename; writes += 1) {
+    await rename()
+    await aws.clock.sleep(RETRY_EVERY_MS)
+    if ((await countLines(journal, 'rival')) > 0) return
+  }
+}
+
 async function countLines(journal: string, kind: JournalLine['kind']): Promise<number> {
   return (await readJournal(journal)).filter((line) => line.kind === kind).length
 }
 
 async function rage(
-  { aws: { clock, address }, layer, write, retry, redrive, intervene, replayStream }: Rig,
+  { aws: { clock, address }, layer, write, retry, rename, redrive, intervene, replayStream }: Rig,
   seconds: number,
 ): Promise<void> {
   const over = AbortSignal.timeout(seconds * 1000)
@@ -146,6 +156,7 @@ async function rage(
     redriving,
     replaying,
     every(RETRY_EVERY_MS, retry),
+    every(RETRY_EVERY_MS, rename),
     every(INTERVENE_EVERY_MS, intervene),
   ])
 }

@@ -18,11 +18,14 @@ export const ROLES = [
 export type Role = (typeof ROLES)[number]
 
 export type HandlerName =
-  'main/apply' | 'main/notify' | 'side/mirror' | 'side/echo' | 'plain/record' | 'plain/ring' | 'desk/file' | 'desk/copy'
+  | `main/${'apply' | 'notify'}`
+  | `side/${'mirror' | 'echo'}`
+  | `plain/${'record' | 'ring' | 'book' | 'weigh'}`
+  | `desk/${'file' | 'copy' | 'book' | 'weigh'}`
 /** Where the rows of a type go, and which handlers must have handled each event in the end. */
 type TypeRule = { readonly to: readonly QueueName[]; readonly handlers: readonly HandlerName[] }
 
-/** `step` to `aside` and `trail` are ordered, several types in one group. `note`, `bell` and `follow` are unordered. */
+/** `step` to `aside` and `trail` are ordered, several types in one group. The others are unordered, except `task`. */
 export const TYPES: Readonly<Record<string, TypeRule>> = {
   step: { to: ['main'], handlers: ['main/apply'] },
   pair: { to: ['main'], handlers: ['main/apply', 'main/notify'] },
@@ -34,12 +37,25 @@ export const TYPES: Readonly<Record<string, TypeRule>> = {
   follow: { to: ['side'], handlers: ['side/mirror'] },
   trail: { to: ['side'], handlers: ['side/echo'] },
   task: { to: [], handlers: ['desk/file', 'desk/copy'] },
+  load: { to: ['plain'], handlers: ['plain/book', 'plain/weigh'] },
+  haul: { to: [], handlers: ['desk/book', 'desk/weigh'] },
 }
+
+/**
+ * These handlers have another name in each version. Both versions run until the causes of failure are fixed, so each new
+ * process is a rename or its rollback. The retries of `weigh` deliver their finished events again.
+ */
+export const RENAMED: ReadonlySet<string> = new Set<HandlerName>(['plain/book', 'desk/book'])
+export const VERSIONS = ['old', 'new'] as const
+export type Version = (typeof VERSIONS)[number]
+export const nameIn = (version: Version, handler: string): string =>
+  RENAMED.has(handler) ? `${handler}-${version}` : handler
+export const isRenamed = (name: string): boolean => RENAMED.has(name.replace(/-(old|new)$/, ''))
 
 /** The keys and groups of the events that only a retry or the sweeper can send begin with this. */
 export const RETRIED = 'retried-'
 
-/** Events of this source are of the type `task`, and go to the workers, which have the same name. */
+/** Events of this source are of the types `task` and `haul`, and go to the workers, which have the same name. */
 export const WORKER_SOURCE = 'desk'
 /** These two share the hold of a group: the first says `'hold'`, and the second has the default. All others continue. */
 export const HOLDING: HandlerName = 'main/apply'
@@ -70,6 +86,10 @@ export const COMMITTING: ReadonlySet<string> = new Set<HandlerName>([
   'plain/record',
   'desk/file',
   'desk/copy',
+  'plain/book',
+  'plain/weigh',
+  'desk/book',
+  'desk/weigh',
 ])
 
 /** How a handler misbehaves, and how likely that is. */

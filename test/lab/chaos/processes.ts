@@ -6,7 +6,7 @@ import type { Clock } from '../../../src/base/clock.ts'
 import type { ProcessFunction } from '../../../src/testing/index.ts'
 import type { Runner } from '../../../src/testing/lambda/function.ts'
 import type { FaultLayer } from './faults/fault-layer.ts'
-import type { Role } from './plan.ts'
+import type { Role, Version } from './plan.ts'
 import type { Call, Invoke, MethodName, Methods, Reply } from './worker/main.ts'
 import type { Assignment } from './worker/process-context.ts'
 
@@ -90,7 +90,7 @@ function startWorker(program: string, env: NodeJS.ProcessEnv): Worker {
 }
 
 /** A process with a role and a unique name. */
-export type Member = Worker & { readonly name: string; readonly role: Role }
+export type Member = Worker & { readonly name: string; readonly role: Role; readonly version: Version }
 
 export type CrewOptions = {
   readonly spares: Spares
@@ -98,7 +98,8 @@ export type CrewOptions = {
   readonly clock: Clock
   /** How far the clock of the next process is off, ms. */
   readonly nextSkew: () => number
-  readonly common: Omit<Assignment, 'name' | 'role' | 'skewMs' | 'endpoint'>
+  readonly nextVersion: (role: Role) => Version
+  readonly common: Omit<Assignment, 'name' | 'role' | 'version' | 'skewMs' | 'endpoint'>
 }
 
 /** How long a frozen process continues after its invocation has ended, in ms of the clock. */
@@ -107,7 +108,7 @@ const AFTERLIFE_MS = 20_000
 export type Crew = ReturnType<typeof createCrew>
 
 /** All processes of an iteration. */
-export function createCrew({ spares, layer, clock, nextSkew, common }: CrewOptions) {
+export function createCrew({ spares, layer, clock, nextSkew, nextVersion, common }: CrewOptions) {
   const members = new Set<Member>()
   /** Until when each frozen process is frozen. */
   const frozen = new Map<string, Promise<void>>()
@@ -116,13 +117,15 @@ export function createCrew({ spares, layer, clock, nextSkew, common }: CrewOptio
 
   const hire = async (role: Role): Promise<Member> => {
     const name = `${role}#${++hired}`
-    const member = { ...spares.take(), name, role }
+    const version = nextVersion(role)
+    const member = { ...spares.take(), name, role, version }
     members.add(member)
     void member.gone.then(() => {
       members.delete(member)
       layer.unregister(name)
     })
-    await member.call('assign', { ...common, name, role, skewMs: nextSkew(), endpoint: layer.endpointFor(name) })
+    const endpoint = layer.endpointFor(name)
+    await member.call('assign', { ...common, name, role, version, skewMs: nextSkew(), endpoint })
     layer.register(name, member.pid)
     return member
   }
@@ -149,6 +152,9 @@ export function createCrew({ spares, layer, clock, nextSkew, common }: CrewOptio
     /** Resolves when no process is frozen, and none continues after that. */
     thawed: async (): Promise<void> => {
       while (frozen.size + leaving.size > 0) await Promise.all([...frozen.values(), ...leaving])
+    },
+    killOldVersion: (): void => {
+      for (const { version, kill } of members) if (version === 'old') kill()
     },
     disband: (): void => {
       for (const { kill } of members) kill()

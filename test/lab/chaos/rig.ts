@@ -11,7 +11,16 @@ import type { JournalLine } from './audit/observations.ts'
 import { randomFor } from './faults/decide-fault.ts'
 import { startFaultLayer } from './faults/fault-layer.ts'
 import type { Counts } from './faults/kills.ts'
-import { ACTS, EFFECTS_TABLE, FUNCTION_MS, QUEUES, type QueueName, SIDE_MAX_BYTES } from './plan.ts'
+import {
+  ACTS,
+  EFFECTS_TABLE,
+  FUNCTION_MS,
+  QUEUES,
+  type QueueName,
+  type Role,
+  SIDE_MAX_BYTES,
+  type Version,
+} from './plan.ts'
 import { createCrew, crewFunction, type Spares } from './processes.ts'
 import type { Invoke } from './worker/main.ts'
 
@@ -61,7 +70,14 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
   limitSide(SIDE_MAX_BYTES)
 
   const random = randomFor(seed, 'rig')
-  let areClocksWrong = true
+  let isFixed = false
+  const lastVersions = new Map<Role, Version>()
+  const nextVersion = (role: Role): Version => {
+    const isCanary = !isFixed && (role === 'worker' || role === 'consumer-plain')
+    const version = isCanary && lastVersions.get(role) !== 'old' ? 'old' : 'new'
+    lastVersions.set(role, version)
+    return version
+  }
   const [journal, fixed] = [join(folder, `${seed}.jsonl`), join(folder, `${seed}-fixed`)]
   writeFileSync(journal, '')
   const onFrozen = (name: string, thawed: Promise<void>): void => crew.noteFrozen(name, thawed)
@@ -70,7 +86,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     spares,
     layer,
     clock,
-    nextSkew: () => (areClocksWrong && random() >= RIGHT_CLOCKS ? Math.round((random() * 2 - 1) * SKEW_MS) : 0),
+    nextSkew: () => (!isFixed && random() >= RIGHT_CLOCKS ? Math.round((random() * 2 - 1) * SKEW_MS) : 0),
+    nextVersion,
     common: { seed, scale, outboxTable, ledgerTable, queues, hints, journal, fixed },
   })
 
@@ -170,6 +187,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     block: async () => writers[1]?.('block', undefined),
     /** Writes events that the relay has to retry. */
     retry: async () => writers[0]?.('retry', undefined),
+    /** Writes events for the renamed handlers. */
+    rename: async () => writers[2]?.('rename', undefined),
     /** Gives `plain` the same mapping as the other consumers. */
     tighten: async (): Promise<void> => {
       await consumers.plain.stop()
@@ -180,15 +199,17 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     /** Forgets, discards or pauses, beside the operator who redrives. */
     intervene: (act = ACTS[acts++ % ACTS.length] ?? 'pause') => colleague('intervene', act),
     finish: () => colleague('finish', undefined),
+    discardOldNames: () => colleague('discardOldNames', undefined),
     /** Reads the stream again from its beginning until the signal aborts, while the other mapping is still running. */
     replayStream: async (signal: AbortSignal): Promise<void> => {
       const replay = await connectRelay(1)
       if (!signal.aborted) await once(signal, 'abort')
       await replay.stop()
     },
-    /** Fixes every cause of failure, and the clocks of new processes. */
+    /** Fixes every cause of failure, and the clocks of new processes. It also completes the rename. */
     fix: (): void => {
-      areClocksWrong = false
+      isFixed = true
+      crew.killOldVersion()
       limitSide(1_048_576)
       writeFileSync(fixed, '')
     },

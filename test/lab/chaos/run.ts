@@ -18,8 +18,8 @@ import { openSpares } from './processes.ts'
  * stored data is checked. The seed gives the random numbers, but not the order of the processes: no run repeats.
  *
  * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
- * data has reappeared. It is also 1 if no event was written, parked, blocked, worn out or retried by a wake-up, or if
- * no process was killed.
+ * data has reappeared. It is also 1 if no event was written, parked, blocked, worn out or retried by a wake-up, if none
+ * has met both names of a handler, or if no process was killed.
  */
 
 /** Each iteration has its own engines, because the local DynamoDB gets slower the more records its streams have. */
@@ -92,6 +92,8 @@ async function main(): Promise<void> {
     forgotten: noted('forgotten'),
     paused: noted('paused'),
     retried: noted('retried'),
+    metRival: noted('rival'),
+    unprotected: noted('unprotected'),
     verified: iterations.reduce((sum, { verified }) => sum + verified, 0),
     lost: broken('lost'),
     doubled: broken('doubled'),
@@ -104,7 +106,7 @@ async function main(): Promise<void> {
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (violations.length > 0) process.stderr.write(renderViolations(violations, seed))
   // A run in which nothing happened proves nothing.
-  const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut', 'retried'] as const).filter(
+  const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut', 'retried', 'metRival'] as const).filter(
     (name) => figures[name] === 0,
   )
   if (missing.length > 0) process.stderr.write(`FAILED: these figures must not be 0: ${missing.join(', ')}.\n`)

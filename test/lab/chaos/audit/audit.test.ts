@@ -108,6 +108,13 @@ const passed = { journal: [...without(journal, pair), outside(pair, 'main/notify
 const forgotten = withLines({ kind: 'forgotten', id: step.id })
 const spent = { entries: changed(entries, ping, { attempts: 1 }) }
 const second = rowOf('trail', 'shop', { group: 't1', sequence: 8 }, { of: step.id })
+const load = rowOf('load', 'shop', { key: 'load-1' }, {})
+/** Both names of a renamed handler have committed an event. */
+const underBothNames = {
+  rows: [...rows, load],
+  entries: [...entries, ...['plain/book-old', 'plain/book-new', 'plain/weigh'].map((name) => entryOf(load, name))],
+  effects: [...effects, { ...effectOf(load, 'plain/book'), times: 2 }, effectOf(load, 'plain/weigh')],
+}
 
 /** Audits the records of the correct run with `changes` applied, and returns the findings as one string. */
 const findings = (changes: Partial<Observations>): string =>
@@ -119,6 +126,10 @@ describe('The audit of a correct chaos run', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Observations>]>([
     ['if all went well', {}],
+    [
+      'if a process that could not know of a rename repeats an event',
+      { ...underBothNames, ...withLines({ kind: 'unprotected', id: load.id, handler: 'plain/book' }) },
+    ],
     ['if a producer got OUTCOME_UNKNOWN for its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
     ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
     ['if a handler repeats an external side effect', withLines(outside(pair, 'main/notify'))],
@@ -198,6 +209,7 @@ describe('The audit of a faulty chaos run', () => {
   const { expires: _, ...lasting } = ping
 
   it.each<[title: string, finding: string, changes: Partial<Observations>]>([
+    ['an event that both names of a handler committed', 'doubled: plain/book has handled it 2 times', underBothNames],
     [
       'an ungrouped event that a handler never committed',
       'lost: plain/record has not handled it',

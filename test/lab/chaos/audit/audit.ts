@@ -5,8 +5,11 @@ import {
   HOLDING_BY_DEFAULT,
   hasPage,
   isDeclined,
+  isRenamed,
   MAX_ATTEMPTS,
+  nameIn,
   TYPES,
+  VERSIONS,
   WORKER_SOURCE,
 } from '../plan.ts'
 import type { Observations, StoredEntry, StoredRow } from './observations.ts'
@@ -77,6 +80,7 @@ function indexObservations(observations: Observations) {
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
     wornOut: byName(linesOf('worn out')),
+    unprotected: byName(linesOf('unprotected')),
     storeDenied: byName(linesOf('store denied')),
     unstored: Map.groupBy(linesOf('unstored'), nameOf),
     deaths: Map.groupBy(interrupted, (id) => id),
@@ -152,7 +156,8 @@ function auditTimers({ rows, entries }: Index, report: Report): void {
 }
 
 /** Each event has its effects: once if it was committed, at least once outside of AWS. No other event has any. */
-function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: Index, report: Report): void {
+function auditEffects(index: Index, report: Report): void {
+  const { rows, rowOf, effects, effectOf, outsideOf, givenUp, unprotected } = index
   for (const { id, type, state } of rows) {
     // An event that was not sent counts as stuck, so it does not also count as lost.
     if (state !== 'relayed' || givenUp.has(id)) continue
@@ -165,7 +170,8 @@ function auditEffects({ rows, rowOf, effects, effectOf, outsideOf, givenUp }: In
     if (row === undefined) report('doubled', `${handler} has handled it, and it is not stored`, { id })
     else if (!TYPES[row.type]?.handlers.some((name) => name === handler))
       report('doubled', `${handler} has handled a ${row.type}`, { id })
-    else if (times !== 1) report('doubled', `${handler} has handled it ${times} times`, { id })
+    else if (times > (unprotected.has(nameOf({ handler, id })) ? VERSIONS.length : 1) || times < 1)
+      report('doubled', `${handler} has handled it ${times} times`, { id })
   }
   for (const { id, handler } of [...effects, ...outsideOf.values()])
     if (isDeclined(handler, id)) report('doubled', `${handler} has run, although \`when\` is false`, { id })
@@ -246,7 +252,8 @@ function auditDeadLetters(index: Index, report: Report): void {
     if (attempts > possible && !failed.some(({ isPermanent }) => isPermanent))
       report('deadUnrun', `${handler} has spent ${attempts} attempts on ${possible} failures`, { id })
   }
-  for (const { id, handlers, attempts = 0, queue } of letters) {
+  // The two names of a renamed handler stop each other's events, and pass their attempts on.
+  for (const { id, handlers, attempts = 0, queue } of letters.filter((one) => !one.handlers.some(isRenamed))) {
     const [handler] = handlers
     if (handler === undefined) {
       report('deadUnrun', `the queue ${queue} itself has moved it`, { id })
@@ -258,7 +265,7 @@ function auditDeadLetters(index: Index, report: Report): void {
     else auditAttempts({ id, handler, attempts })
   }
   // The journal does not know which events a worker had when it was killed.
-  entries.filter(({ handler }) => !handler.startsWith(WORKER_SOURCE)).forEach(auditAttempts)
+  entries.filter(({ handler }) => !handler.startsWith(WORKER_SOURCE) && !isRenamed(handler)).forEach(auditAttempts)
   // Only an event that is too long may be refused by its queue.
   for (const { id, failure, data } of rows.filter(({ source }) => source !== WORKER_SOURCE))
     if (failure !== undefined && data.pad === undefined) report('deadUnrun', `its queue refused it: ${failure}`, { id })
@@ -301,10 +308,13 @@ function auditEnds({ rows, rowOf, entries, entryOf, left, givenUp }: Index, repo
     if (wrong !== undefined) report('stuck', wrong, { id })
     if (row.state !== 'relayed' || givenUp.has(id)) continue
     for (const handler of TYPES[type]?.handlers ?? [])
-      if (!entryOf.has(nameOf({ handler, id }))) report('stuck', `${handler} has no entry in the ledger`, { id })
+      if (!VERSIONS.some((version) => entryOf.has(nameOf({ handler: nameIn(version, handler), id }))))
+        report('stuck', `${handler} has no entry in the ledger`, { id })
   }
   for (const { id, handler, status } of entries) {
-    if (status !== 'done') report('stuck', `${handler} is ${status}`, { id })
+    // A worker's dead letter is its outbox row. If the other name then finishes the event, this row only expires.
+    const isLeftBehind = isRenamed(handler) && handler.startsWith(WORKER_SOURCE) && ['dead', 'failed'].includes(status)
+    if (status !== 'done' && !isLeftBehind) report('stuck', `${handler} is ${status}`, { id })
     if (!rowOf.has(id)) report('stuck', `${handler} has an entry in the ledger, and it is not stored`, { id })
   }
   for (const [queue, messages] of Object.entries(left))

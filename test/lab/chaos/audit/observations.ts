@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises'
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { decodeBody } from '../../../../src/index.ts'
-import { type LedgerRow, parseStoredRow } from '../../../../src/ledger/format/ledger-row.ts'
+import { type LedgerRow, parseStoredRow, WITHDRAWN } from '../../../../src/ledger/format/ledger-row.ts'
 import { type RowState, rowState, unpackBody } from '../../../../src/table/row.ts'
 import type { LocalAws } from '../../../../src/testing/index.ts'
-import { EFFECTS_TABLE, type EventData, SECRET } from '../plan.ts'
+import { EFFECTS_TABLE, type EventData, isRenamed, SECRET } from '../plan.ts'
 
 /** What the processes write to a file, because AWS does not store it. */
 export type JournalLine =
@@ -16,6 +16,10 @@ export type JournalLine =
   | { readonly kind: 'unstored'; readonly id: string; readonly handler: string; readonly token: string }
   /** A consumer is about to give an event up, because the receives of a message have run out. */
   | { readonly kind: 'worn out'; readonly id: string; readonly handler: string }
+  /** A handler has skipped an event, or made it a dead letter, because its other name had begun it. */
+  | { readonly kind: 'rival'; readonly id: string; readonly handler: string }
+  /** A renamed handler has started in a process that may not have known its other name. */
+  | { readonly kind: 'unprotected'; readonly id: string; readonly handler: string }
   /** A handler did something outside of AWS. An event of a group also has its place. */
   | {
       readonly kind: 'effect'
@@ -168,6 +172,8 @@ export async function readObservations(
   })
   const entries = ledger
     .filter(({ sk }) => !String(sk).startsWith('! '))
+    // A name that has waited for its rival may never claim the event again.
+    .filter(({ sk, token }) => !(token === WITHDRAWN && isRenamed(String(sk))))
     .map((item): StoredEntry => {
       const entry = parseStoredRow(item)
       if (entry === undefined) throw new Error('the ledger holds a row that cannot be read')

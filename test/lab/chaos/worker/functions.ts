@@ -25,6 +25,7 @@ import {
   isDeclined,
   LIMITS,
   MAX_ATTEMPTS,
+  nameIn,
   QUEUES,
   SECRET,
   TYPES,
@@ -32,6 +33,7 @@ import {
 } from '../plan.ts'
 import type { ProcessContext } from './process-context.ts'
 import { createRetryingRelay } from './retries.ts'
+import { noteIfUnprotected, notingRivals } from './rivals.ts'
 import { notingUnstored } from './unstored.ts'
 import { wearingOut } from './worn.ts'
 
@@ -56,7 +58,8 @@ export function functionOf(processContext: ProcessContext): AnyFunction | undefi
     const options = { client: dynamo, tableName: outboxTable, routes, hints, clock, logger }
     return role === 'relay' ? createRetryingRelay(processContext, options) : createSweeper(options)
   }
-  const shared = { clock, outbox, logger, ledger: createLedger({ documentClient, tableName: ledgerTable, clock }) }
+  const stored = createLedger({ documentClient, tableName: ledgerTable, clock })
+  const shared = { clock, outbox, logger, ledger: notingRivals(processContext, stored) }
   if (role === 'worker') {
     const table = { documentClient, tableName: outboxTable, source: WORKER_SOURCE, leaseSeconds: FUNCTION_MS / 1000 }
     return () =>
@@ -130,7 +133,7 @@ function handlersOf(processContext: ProcessContext, name: string) {
           ...LIMITS[handler],
           ...(DECLINING.has(handler) && { when: ({ id }: Event) => !isDeclined(handler, id) }),
         }
-        return on(type, handler.slice(name.length + 1), handle, { ...options, ...own })
+        return on(type, nameIn(processContext.version, handler).slice(name.length + 1), handle, { ...options, ...own })
       }),
   )
 }
@@ -150,6 +153,7 @@ async function run(processContext: ProcessContext, call: Call): Promise<void> {
   // This is not noted as a failure, so the audit finds it if it uses up an attempt.
   if (handlerFault?.kind === 'waits' && !processContext.isFixed() && processContext.trueClock.random() < 0.7)
     throw retryLater({ seconds: 5, all: handlerFault.times === 1, reason: SECRET })
+  noteIfUnprotected(processContext, handler, event.id)
   const blocksBefore = blocks
   let isBlocked = false
   // The time limit uses up an attempt, even if the handler never ends. But not if another handler has blocked it.

@@ -2,9 +2,9 @@ import { LOCAL_MAPPING_KEY } from '../../../../src/handler/task/local-report.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
-import { finish, intervene, redrive } from './operator.ts'
+import { discardOldNames, finish, intervene, redrive } from './operator.ts'
 import { type Assignment, openProcessContext, type ProcessContext } from './process-context.ts'
-import { planBlock, planHolds, writeOne, writeRetried } from './writer.ts'
+import { planBlock, planHolds, writeOne, writeRenamed, writeRetried } from './writer.ts'
 
 /** One invocation of a function. `deadline`: ms of the clock. */
 export type Invoke = {
@@ -37,8 +37,10 @@ const METHODS = {
   hold: async (): Promise<void> => processContext && writeOne(processContext, planHolds),
   block: async (): Promise<void> => processContext && writeOne(processContext, planBlock),
   retry: async (): Promise<void> => processContext && writeRetried(processContext),
+  rename: async (): Promise<void> => processContext && writeRenamed(processContext),
   redrive: async (share: number): Promise<void> => processContext && redrive(processContext, share),
   intervene: async (act: Act) => processContext && intervene(processContext, act).then(() => 'ended', String),
+  discardOldNames: async () => processContext && discardOldNames(processContext).then(() => 'ended', String),
   finish: async () => processContext && finish(processContext).then(() => 'ended', String),
 }
 export type Methods = typeof METHODS

@@ -4,7 +4,7 @@ import * as ops from '../../../../src/ops/index.ts'
 import { bodyOf } from '../../../../src/table/read-row.ts'
 import { eventRowKey, itemKey } from '../../../../src/table/row.ts'
 import { readJournal } from '../audit/observations.ts'
-import { type Act, COMMITTING, EFFECTS_TABLE, HOLDING, QUEUES, TYPES, WORKER_SOURCE } from '../plan.ts'
+import { type Act, COMMITTING, EFFECTS_TABLE, HOLDING, nameIn, QUEUES, RENAMED, TYPES, WORKER_SOURCE } from '../plan.ts'
 import type { ProcessContext } from './process-context.ts'
 
 const by = 'chaos'
@@ -26,9 +26,26 @@ export async function redrive(processContext: ProcessContext, share: number): Pr
     if (queue !== undefined && state === 'dead')
       note({ kind: 'letter', id, handlers: handler === 'sqs' ? [] : [handler], attempts, queue })
   }
-  const ids = [...new Set(items.map(({ id }) => id))].filter(() => trueClock.random() < share)
-  if (share === 1) await ops.redrive(system, { select: { all: true }, by, outOfOrder: true })
-  else if (ids.length > 0) await ops.redrive(system, { select: { ids }, by, outOfOrder: true })
+  if (share === 1) {
+    for (const handler of RENAMED) {
+      const select = { handler: nameIn('old', handler) }
+      await ops.redrive(system, { select, as: nameIn('new', handler), by, outOfOrder: true })
+    }
+    return void (await ops.redrive(system, { select: { all: true }, by, outOfOrder: true }))
+  }
+
+  // Once the old version is gone, a message for its name would wait for ten minutes.
+  const ofOldName = new Set(items.flatMap(({ id, handler }) => (handler === nameIn('old', 'plain/book') ? id : [])))
+  const ids = [...new Set(items.map(({ id }) => id))].filter((id) => trueClock.random() < share && !ofOldName.has(id))
+  if (ids.length > 0) await ops.redrive(system, { select: { ids }, by, outOfOrder: true })
+}
+
+/** The last step of "Rename a handler" in docs/guides/changes.md. */
+export async function discardOldNames(processContext: ProcessContext): Promise<void> {
+  for (const handler of RENAMED) {
+    const select = { handler: nameIn('old', handler) }
+    await ops.discard(systemOf(processContext), { select, retrying: true, by, reason: 'renamed' })
+  }
 }
 
 /** Forgets or discards one event that is dead, parked or being retried. Or stops a fan-out, or pauses a handler. */

@@ -9,12 +9,13 @@ import { scaledClock, type TimeScale } from '../../../../src/testing/clocks.ts'
 import type { HintUrls } from '../../../../src/testing/kit/local-hints.ts'
 import type { JournalLine } from '../audit/observations.ts'
 import { randomFor } from '../faults/decide-fault.ts'
-import type { QueueName, Role } from '../plan.ts'
+import type { QueueName, Role, Version } from '../plan.ts'
 
 /** Everything that a process needs for its role. */
 export type Assignment = {
   readonly name: string
   readonly role: Role
+  readonly version: Version
   readonly seed: number
   /** How far its clock is off, ms. */
   readonly skewMs: number

@@ -14,7 +14,7 @@ it('the random workload of the chaos test includes every kind of transaction, ev
   expect(all).toEqual(plans(1))
   expect(new Set(all.map(({ kind }) => kind)).size).toBe(7)
   const events = all.flatMap((plan) => plan.events)
-  expect(new Set(events.map(({ type }) => type)).size).toBe(8)
+  expect(new Set(events.map(({ type }) => type)).size).toBe(10)
   const handlerFaults = events.flatMap(({ type, data }) => (data.handlerFault ? [{ type, ...data.handlerFault }] : []))
   expect(new Set(handlerFaults.map(({ kind }) => kind))).toEqual(new Set(Object.keys(HANDLER_FAULTS)))
   expect(handlerFaults.filter(({ type, handler }) => !TYPES[type]?.handlers.includes(handler))).toEqual([])

@@ -9,6 +9,7 @@ import {
   type HandlerFault,
   HOLDING,
   HOLDING_BY_DEFAULT,
+  RENAMED,
   RETRIED,
   SIDE_MAX_BYTES,
   TYPES,
@@ -36,7 +37,7 @@ export type Plan = {
 /** The weights of the kinds of transactions, and of the events in them. */
 const KINDS = { plain: 56, numbered: 22, keyed: 12, collected: 6, refused: 4, timed: 25, tasks: 15 }
 const ORDERED = { step: 42, pair: 8, ping: 30, both: 10, aside: 10 }
-const UNORDERED = { bell: 8, note: 2, both: 1 }
+const UNORDERED = { bell: 8, note: 2, both: 1, load: 1 }
 const GROUPS = 120
 /** The share of transactions with so many events of one group that the relay hands them over. */
 const BURSTS = 0.02
@@ -76,7 +77,7 @@ export function planTransaction(random: Random, tx: string, count: number): Plan
       group,
       data: dataOf(random, 'task', tx),
     }))
-    return { kind, events }
+    return { kind, events: [...events, { source: WORKER_SOURCE, type: 'haul', data: dataOf(random, 'haul', tx) }] }
   }
   if (kind === 'timed') {
     const timer = { name: `t${whole(random, 1, TIMERS)}`, aheadMs: random() < 0.4 ? FAR_MS : whole(random, 1, 30_000) }
@@ -123,7 +124,9 @@ function dataOf(random: Random, type: string, tx: string): EventData {
   const none = 1 - Object.values(HANDLER_FAULTS).reduce((sum, share) => sum + share, 0)
   // Dead letters matter most where they hold a group, and in the few events of workers.
   const isFragile = handler === HOLDING || handler === HOLDING_BY_DEFAULT || type === 'task'
-  const kind = pick(random, { none, ...HANDLER_FAULTS, ...(isFragile && { permanent: 0.03 }) })
+  // A retry lets an event meet both names of a renamed handler.
+  const retries = handlers.some((one) => RENAMED.has(one)) && { fails: 1 }
+  const kind = pick(random, { none, ...HANDLER_FAULTS, ...(isFragile && { permanent: 0.03 }), ...retries })
   const handlerFault: HandlerFault | undefined =
     kind === 'none' || handler === undefined ? undefined : { handler, kind, times: whole(random, 1, 3) }
   const isApplied = handlers.includes('main/apply')
@@ -152,6 +155,23 @@ export function planBlock(tx: string): Plan {
     return { source: 'shop', type: 'note', data: { tx, handlerFault } }
   })
   return { kind: 'plain', events }
+}
+
+/** Writes events that a renamed handler, or the one beside it, retries. So both versions get them. */
+export async function writeRenamed(processContext: ProcessContext): Promise<void> {
+  for (const [kind, source, type] of [
+    ['plain', 'shop', 'load'],
+    ['tasks', WORKER_SOURCE, 'haul'],
+  ] as const)
+    await writeOne(processContext, (tx) => {
+      const faults = (TYPES[type]?.handlers ?? []).map(
+        (handler): HandlerFault => ({ handler, kind: 'fails', times: 3 }),
+      )
+      return {
+        kind,
+        events: [...faults, ...faults].map((handlerFault) => ({ source, type, data: { tx, handlerFault } })),
+      }
+    })
 }
 
 /** Writes events with and without a group that need a retry. It uses the true time, so that their rows are not due. */
