@@ -199,7 +199,7 @@ describe('the dashboard', () => {
       ['1 Rows: pending', '1 Rows: dead', '1 Table: throttled'],
       ['2 Relay: events', '2 Relay: function'],
       ['3 Destinations: entries', '3 Orders: queue', 'Orders: dead letters'],
-      ['Sweeper', 'Verifier', '4 Orders: function', 'Orders: ledger throttled', 'Orders: outcomes'],
+      ['Sweeper', '4 Orders: function', 'Orders: ledger throttled', 'Orders: outcomes'],
     ])
     for (const column of columns) expect(new Set(column.map(({ y }) => y)).size).toBe(column.length)
   })

@@ -36,11 +36,9 @@ const template = withVerify(true)
 afterEach(() => vi.restoreAllMocks())
 
 describe('TransactionalOutbox with `verify: true`', () => {
-  it('adds a scheduled `verify` function and five alarms, and changes only the dashboard', () => {
+  it('adds a scheduled `verify` function and five alarms, without changing other resources', () => {
     const [before, after] = [withVerify(false), template].map((one) => one.toJSON()['Resources'])
-    const dashboard = Object.keys(before).find((id) => id.startsWith('OutboxDashboard')) ?? ''
-    expect(after).toMatchObject({ ...before, [dashboard]: expect.anything() })
-    expect(JSON.stringify(after[dashboard])).toMatch(/Verifier.*Unverified.*Unchecked/)
+    expect(after).toMatchObject(before)
     const added = Object.keys(after).filter((id) => !(id in before))
     expect(added.filter((id) => !id.startsWith('OutboxVerifier')).map((id) => id.slice(0, -8))).toEqual([
       'OutboxAlarmsUnverified',
