@@ -1,5 +1,5 @@
+import { pluralize } from '../base/words.ts'
 import { commandLine } from '../ops/command-line.ts'
-import { pluralize } from '../ops/format.ts'
 import { createResumption, type Resumption } from '../ops/holds/resumption.ts'
 import { PARKED_REASON } from '../ops/stored-messages/stored-letters.ts'
 import { currentDeadline } from './client-settings.ts'

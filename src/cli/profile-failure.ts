@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process'
 import type { fromIni } from '@aws-sdk/credential-provider-ini'
-import { shellQuote } from '../ops/format.ts'
+import { shellQuote } from '../base/words.ts'
 
 /*
  * Why has an AWS profile given no credentials? The SDK's error does not tell. Its default provider chain replaces the

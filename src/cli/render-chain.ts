@@ -1,6 +1,6 @@
+import { pluralize, shellQuote } from '../base/words.ts'
 import { isClaimed, isDone } from '../ledger/format/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
-import { pluralize, shellQuote } from '../ops/format.ts'
 import { headwayText, plannedWait, stateNameOfRow } from '../ops/planned-waits.ts'
 import { stateNameInChain } from '../ops/state-names.ts'
 import type { PartialEventNames } from '../ops/stored-messages/dead-item.ts'

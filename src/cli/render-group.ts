@@ -1,4 +1,5 @@
-import { countsText, formatTime, groupText, pluralize, shellQuote } from '../ops/format.ts'
+import { groupText, pluralize, shellQuote } from '../base/words.ts'
+import { countsText, formatTime } from '../ops/format.ts'
 import type { SearchedEvent } from '../ops/replay/search-events.ts'
 import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
 import { addOne } from '../ops/tally.ts'

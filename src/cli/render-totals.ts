@@ -1,5 +1,6 @@
+import { pluralize } from '../base/words.ts'
 import { commandLine } from '../ops/command-line.ts'
-import { countsText, pluralize } from '../ops/format.ts'
+import { countsText } from '../ops/format.ts'
 import type { EffectTotals } from '../ops/show/totals.ts'
 import { type Block, commandBlock, indented } from './report.ts'
 

@@ -1,4 +1,4 @@
-import { shellQuote } from './format.ts'
+import { shellQuote } from '../base/words.ts'
 
 /* Builds the CLI commands that are printed for the user to copy. Also used in the browser. */
 

@@ -1,9 +1,9 @@
 import { LONGEST_LEASE_MS } from '../base/retry-options.ts'
 import { CRASHED, LEASE_ENDED, OUT_OF_TIME } from '../base/stored-texts.ts'
+import { shellQuote } from '../base/words.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import { isClaimed, isGivenUp, turnOf } from '../ledger/format/state.ts'
 import { asFlags } from './command-line.ts'
-import { shellQuote } from './format.ts'
 
 /** The period in which a process ended without storing a result, in epoch milliseconds. */
 export type Crash = { readonly from: number; readonly to: number }

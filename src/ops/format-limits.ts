@@ -1,5 +1,6 @@
+import { pluralize } from '../base/words.ts'
 import type { Rate } from '../ledger/format/ledger-row.ts'
-import { formatDuration, pluralize } from './format.ts'
+import { formatDuration } from './format.ts'
 
 /* Formats rate limits and their backlogs for the CLI and the console. Also used in the browser. */
 

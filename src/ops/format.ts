@@ -2,8 +2,6 @@ import { pluralize } from '../base/words.ts'
 
 /* Formats times, numbers and names for results and CLI output. */
 
-export { groupText, pluralize, shellQuote } from '../base/words.ts'
-
 /** Formats a duration with at most two units, for example `2 d 3 h` or `12 s`. */
 export function formatDuration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000))

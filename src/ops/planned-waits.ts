@@ -1,5 +1,6 @@
 import { reasonWithCause } from '../base/errors.ts'
 import { omitUndefined } from '../base/members.ts'
+import { pluralize } from '../base/words.ts'
 import type { LedgerRow, Rate } from '../ledger/format/ledger-row.ts'
 import {
   cursorOf,
@@ -16,7 +17,7 @@ import {
   wasHandledBefore,
 } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
-import { formatTime, pluralize } from './format.ts'
+import { formatTime } from './format.ts'
 import { CLAIM_LAPSED, shownFailure } from './lapsed-claim.ts'
 import { type NameInHandler, stateNameInHandler } from './state-names.ts'
 

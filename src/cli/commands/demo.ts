@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import type { DemoFigures } from '../demo/run-demo.ts'
 import { summarize } from '../demo/summary.ts'

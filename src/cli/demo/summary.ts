@@ -1,4 +1,4 @@
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import { type Block, indented, verbatim } from '../report.ts'
 import type { DemoFigures } from './run-demo.ts'
 

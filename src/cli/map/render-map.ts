@@ -1,4 +1,4 @@
-import { shellQuote } from '../../ops/format.ts'
+import { shellQuote } from '../../base/words.ts'
 import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
 import { type Block, notChecked, table } from '../report.ts'
 

@@ -1,5 +1,6 @@
+import { pluralize, shellQuote } from '../../base/words.ts'
 import { asFlags, commandLine } from '../../ops/command-line.ts'
-import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
+import { formatTime } from '../../ops/format.ts'
 import type { ReplayOptions } from '../../ops/replay/replay.ts'
 import type { RowFilter } from '../../ops/replay/selection/select-row.ts'
 import type { DelayedEvents, FilterGaps } from '../../ops/replay/warnings/filter-gaps.ts'

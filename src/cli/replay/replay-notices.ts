@@ -1,4 +1,5 @@
-import { formatTime, shellQuote } from '../../ops/format.ts'
+import { shellQuote } from '../../base/words.ts'
+import { formatTime } from '../../ops/format.ts'
 import type { ListedReplay } from '../../ops/replay/dynamo-replay-record.ts'
 import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
 import type { ReplayOptions } from '../../ops/replay/replay.ts'

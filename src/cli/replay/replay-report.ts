@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
+import { pluralize } from '../../base/words.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
-import { formatTime, pluralize, scanText } from '../../ops/format.ts'
+import { formatTime, scanText } from '../../ops/format.ts'
 import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
 import type { ReplayOptions } from '../../ops/replay/replay.ts'
 import { isKept, type ObservedSummary } from '../../ops/replay/replay-summary.ts'

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 
 /**
  * How many similar messages are printed per period. Further ones are only counted, and the count is printed when the

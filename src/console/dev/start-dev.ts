@@ -1,7 +1,7 @@
 import { parse, resolve } from 'node:path'
 import { systemClock } from '../../base/clock.ts'
+import { pluralize, shellQuote } from '../../base/words.ts'
 import { CONSUMERS_VARIABLE, DEV_VARIABLE } from '../../deployment/settings.ts'
-import { pluralize, shellQuote } from '../../ops/format.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createOutbox } from '../../outbox/create-outbox.ts'

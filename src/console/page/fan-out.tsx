@@ -1,6 +1,7 @@
 import { useRef } from 'preact/hooks'
+import { pluralize } from '../../base/words.ts'
 import { commandLine } from '../../ops/command-line.ts'
-import { countsText, pluralize } from '../../ops/format.ts'
+import { countsText } from '../../ops/format.ts'
 import type { EffectTotals } from '../../ops/show/totals.ts'
 import { byAttention, needsAttention } from '../views/fold.ts'
 import { useApi } from './api-client.ts'

@@ -1,6 +1,6 @@
 import { useContext } from 'preact/hooks'
 import { HOW_TO_RELEASE, waitingHandlers } from '../../base/held-group.ts'
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
 import type { DeadItem, PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { eventAddress, groupAddress, Name, Notes, nameOf, Table, Time } from './parts.tsx'

@@ -1,4 +1,4 @@
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import type { EventKind } from '../views/api.ts'
 import { needsAttention } from '../views/fold.ts'
 import { Collapsible, TruncatedList } from './collapsible.tsx'

@@ -1,6 +1,7 @@
 import { useContext } from 'preact/hooks'
+import { pluralize } from '../../base/words.ts'
 import { commandLine } from '../../ops/command-line.ts'
-import { lettersText, pluralize } from '../../ops/format.ts'
+import { lettersText } from '../../ops/format.ts'
 import { wasRemoved } from '../../ops/holds/release-advice.ts'
 import type { NotedLetter, Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'

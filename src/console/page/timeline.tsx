@@ -1,4 +1,4 @@
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
 import { postAction } from './api-client.ts'

@@ -1,5 +1,5 @@
+import { pluralize } from '../../base/words.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { pluralize } from '../../ops/format.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { ApiResponses, Crash, DevFile } from './api.ts'
 import { earliest, type RootCause } from './banner-line.ts'

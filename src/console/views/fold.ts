@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/members.ts'
+import { pluralize } from '../../base/words.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { pluralize } from '../../ops/format.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'
 import type { CountedEvent, EventKind, ListedRetry, Step } from './api.ts'
 

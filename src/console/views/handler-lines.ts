@@ -1,7 +1,7 @@
 import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
+import { pluralize } from '../../base/words.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { pluralize } from '../../ops/format.ts'
 import { totalParked } from '../../ops/holds/parked-counts.ts'
 import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'

@@ -1,4 +1,4 @@
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 import { type Concern, noticeText } from '../../ops/notice.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
 import { correctFailingSince } from '../../ops/status/failing-since.ts'

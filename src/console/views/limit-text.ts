@@ -1,4 +1,5 @@
-import { formatDuration, pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
+import { formatDuration } from '../../ops/format.ts'
 import type { Rate } from '../../ops/planned-waits.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { pluralize } from '../../ops/format.ts'
+import { pluralize } from '../../base/words.ts'
 
 /** `at-most`: other handlers' messages may be included. `at-least`: some could not be counted. */
 export type PausedCount = { readonly count: number; readonly bound?: 'at-most' | 'at-least' }

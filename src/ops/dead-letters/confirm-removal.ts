@@ -1,5 +1,5 @@
+import { shellQuote } from '../../base/words.ts'
 import { confirmRemoval } from '../../ledger/manifests/dynamo-manifests.ts'
-import { shellQuote } from '../format.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { handlerHistories } from '../wiring/rollbacks.ts'
 import { subscribedHandlers } from '../wiring/version-history.ts'

@@ -1,5 +1,5 @@
+import { pluralize } from '../../base/words.ts'
 import { rowKey } from '../../table/row.ts'
-import { pluralize } from '../format.ts'
 import { findFollowers } from '../holds/parked-followers.ts'
 import { readHoldsOfSources } from '../holds/worker-holds.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'

@@ -1,9 +1,10 @@
 import { HANDLER_NAME_PATTERN } from '../../base/handler-names.ts'
+import { pluralize } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDone, wasHandledBefore } from '../../ledger/format/state.ts'
 import { handlerInFailure } from '../../table/worker-failure.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { formatDuration, pluralize } from '../format.ts'
+import { formatDuration } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 
 /*

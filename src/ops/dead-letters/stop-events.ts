@@ -1,6 +1,6 @@
 import { isText, omitUndefined } from '../../base/members.ts'
+import { shellQuote } from '../../base/words.ts'
 import { type FoundEvent, readEventById } from '../find/find-event.ts'
-import { shellQuote } from '../format.ts'
 import { stateNameInListing } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'

@@ -1,5 +1,6 @@
+import { pluralize, shellQuote } from '../../base/words.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { listGroups, pluralize, shellQuote } from '../format.ts'
+import { listGroups } from '../format.ts'
 import { type NameInHandler, stateNameInListing } from '../state-names.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { consumerPart } from '../system.ts'

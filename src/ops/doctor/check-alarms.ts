@@ -1,6 +1,6 @@
 import { METRICS } from '../../base/telemetry.ts'
+import { shellQuote } from '../../base/words.ts'
 import { NO_METRICS_VARIABLE } from '../../deployment/settings.ts'
-import { shellQuote } from '../format.ts'
 import {
   type AlarmFacts,
   type ConsumerFacts,

@@ -1,5 +1,5 @@
+import { shellQuote } from '../../base/words.ts'
 import { describeShortReservation } from '../../deployment/reservation.ts'
-import { shellQuote } from '../format.ts'
 import { isEnabled } from './check-mappings.ts'
 import { type ConsumerFacts, type Deployment, type Finding, shellFix, uncheckedFinding } from './deployment.ts'
 import { listFunctions } from './functions.ts'

@@ -1,5 +1,5 @@
+import { shellQuote } from '../../base/words.ts'
 import { trustsMapping, VARIABLES } from '../../deployment/settings.ts'
-import { shellQuote } from '../format.ts'
 import { checkFilters } from './check-filters.ts'
 import {
   type ConsumerFacts,

@@ -1,5 +1,5 @@
+import { shellQuote } from '../../base/words.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
-import { shellQuote } from '../format.ts'
 import { type ConsumerFacts, type Finding, missingFinding, type QueueFacts, shellFix } from './deployment.ts'
 
 /** The highest values that SQS allows. */

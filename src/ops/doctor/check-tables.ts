@@ -1,3 +1,4 @@
+import { shellQuote } from '../../base/words.ts'
 import {
   createTableInput,
   INDEX_WITHOUT_ID,
@@ -8,7 +9,6 @@ import {
   type TableDefinition,
   wantedKeys,
 } from '../../table/definition.ts'
-import { shellQuote } from '../format.ts'
 import { type Finding, missingFinding, shellFix, type TableFacts } from './deployment.ts'
 
 type TitledTable = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }

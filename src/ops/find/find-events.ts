@@ -1,6 +1,6 @@
 import { forEachConcurrently } from '../../base/pool.ts'
+import { shellQuote } from '../../base/words.ts'
 import type { RowKey } from '../../table/row.ts'
-import { shellQuote } from '../format.ts'
 import { type FoundRow, readRow } from '../store/dynamo-outbox-rows.ts'
 import { eventIn } from '../store/row-event.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'

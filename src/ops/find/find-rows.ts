@@ -1,7 +1,7 @@
 import { forEachConcurrently } from '../../base/pool.ts'
+import { pluralize } from '../../base/words.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { keyText, type RowKey, rowKey } from '../../table/row.ts'
-import { pluralize } from '../format.ts'
 import { type FoundRow, readIdFromKeyRow, readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { type EventRef, eventIdOf, eventOfRow, findRow, onlyId, readEventById, rowKeyOf } from './find-event.ts'

@@ -1,9 +1,9 @@
 import { OutboxError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { pluralize } from '../../base/words.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS } from '../../table/row.ts'
-import { pluralize } from '../format.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {

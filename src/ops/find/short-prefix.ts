@@ -1,6 +1,6 @@
+import { shellQuote } from '../../base/words.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { isOrderedKey, rowNames } from '../../table/row.ts'
-import { shellQuote } from '../format.ts'
 import type { FoundRow, IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import { eventIn } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'

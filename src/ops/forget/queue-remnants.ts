@@ -1,10 +1,10 @@
+import { pluralize } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { messageDue, stateOf } from '../../ledger/format/state.ts'
 import { REFRESH_MS, readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, type RowState } from '../../table/row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { pluralize } from '../format.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import {
   COUNT_LAG_MS,

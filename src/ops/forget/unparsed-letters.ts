@@ -1,4 +1,5 @@
 import { forEachConcurrently } from '../../base/pool.ts'
+import { shellQuote } from '../../base/words.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
 import { stateOf } from '../../ledger/format/state.ts'
@@ -6,7 +7,6 @@ import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-ent
 import { readContent } from '../../message/formats.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { shellQuote } from '../format.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import { idsOf } from './erase.ts'
 import type { Remnant } from './remnants.ts'

@@ -1,5 +1,5 @@
 import { countParked, holdsAmong } from '../../base/held-group.ts'
-import { pluralize } from '../format.ts'
+import { pluralize } from '../../base/words.ts'
 import type { Pace } from '../pace.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 

@@ -1,5 +1,6 @@
 import { holdsAmong } from '../../base/held-group.ts'
-import { listGroups, pluralize, shellQuote } from '../format.ts'
+import { pluralize, shellQuote } from '../../base/words.ts'
+import { listGroups } from '../format.ts'
 import { stateNameInListing } from '../state-names.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 

@@ -1,6 +1,6 @@
 import { isFifo } from '../../base/queue-urls.ts'
+import { pluralize } from '../../base/words.ts'
 import { IN_FLIGHT } from '../../deployment/deployed-settings.ts'
-import { pluralize } from '../format.ts'
 import type { Concern, Notice } from '../notice.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 

@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { shellQuote } from '../format.ts'
+import { shellQuote } from '../../base/words.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'

@@ -1,7 +1,7 @@
+import { pluralize } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { wasHandled } from '../../ledger/format/state.ts'
 import type { RowKey } from '../../table/row.ts'
-import { pluralize } from '../format.ts'
 import { formerNames, unlistedNames } from '../wiring/renames.ts'
 import { isReplayable } from '../wiring/replayable.ts'
 import { knownSince } from '../wiring/version-history.ts'

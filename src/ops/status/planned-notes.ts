@@ -1,6 +1,7 @@
+import { pluralize } from '../../base/words.ts'
 import { MAX_RETENTION_FRACTION } from '../../message/retention.ts'
 import { commandLine } from '../command-line.ts'
-import { formatDuration, formatTime, pluralize } from '../format.ts'
+import { formatDuration, formatTime } from '../format.ts'
 import { rateText } from '../format-limits.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import { consumerPart, selectsHandler } from '../system.ts'

@@ -1,5 +1,6 @@
+import { pluralize, shellQuote } from '../../base/words.ts'
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
-import { formatTime, pluralize, shellQuote } from '../format.ts'
+import { formatTime } from '../format.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import type { CheckedSystem } from '../system.ts'

@@ -1,7 +1,7 @@
 import { isFifo } from '../../base/queue-urls.ts'
+import { pluralize, shellQuote } from '../../base/words.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
-import { pluralize, shellQuote } from '../format.ts'
 import type { InternalConcern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'

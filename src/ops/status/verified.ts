@@ -1,5 +1,6 @@
 import { errorName } from '../../base/errors.ts'
-import { formatTime, pluralize, shellQuote } from '../format.ts'
+import { pluralize, shellQuote } from '../../base/words.ts'
+import { formatTime } from '../format.ts'
 import type { InternalConcern } from '../notice.ts'
 import { TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'

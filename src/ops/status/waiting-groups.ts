@@ -1,5 +1,6 @@
+import { shellQuote } from '../../base/words.ts'
 import { isOrderedKey, keyText } from '../../table/row.ts'
-import { formatDuration, shellQuote } from '../format.ts'
+import { formatDuration } from '../format.ts'
 import type { InternalConcern } from '../notice.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 

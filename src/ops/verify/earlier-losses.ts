@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { pluralize } from '../../base/words.ts'
 import type { HistoryEntry } from '../../table/history.ts'
-import { pluralize } from '../format.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { acceptLoss } from './accept.ts'
 import type { Loss, VerifyContext } from './context.ts'

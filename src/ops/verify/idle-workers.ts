@@ -1,7 +1,7 @@
+import { shellQuote } from '../../base/words.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
-import { shellQuote } from '../format.ts'
 import { LOST_AFTER_MS } from '../wiring/classify-unfinished.ts'
 
 /*

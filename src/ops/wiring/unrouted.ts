@@ -1,7 +1,7 @@
+import { shellQuote } from '../../base/words.ts'
 import { handledTypes } from '../../deployment/declaration.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
-import { shellQuote } from '../format.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { handlersOf } from './handler-names.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { shellQuote } from '../../../src/ops/format.ts'
+import { shellQuote } from '../../../src/base/words.ts'
 import { COMMAND, type openDrill } from './drill.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { shellQuote } from '../../../src/base/words.ts'
 import { commandLine, withSystemFlags } from '../../../src/ops/command-line.ts'
-import { shellQuote } from '../../../src/ops/format.ts'
 
 it('shellQuote quotes any name so that it round-trips through bash', () => {
   const names = [

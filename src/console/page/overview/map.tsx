@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
-import { pluralize } from '../../../ops/format.ts'
+import { pluralize } from '../../../base/words.ts'
 import { backlogText, endText, rateText } from '../../../ops/format-limits.ts'
 import type { LimitStatus } from '../../../ops/status/limits.ts'
 import type { ApiResponses, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'

@@ -1,5 +1,6 @@
 import { useContext } from 'preact/hooks'
-import { formatDuration, pluralize } from '../../../ops/format.ts'
+import { pluralize } from '../../../base/words.ts'
+import { formatDuration } from '../../../ops/format.ts'
 import { totalsOf } from '../../../ops/status/totals.ts'
 import { mergeAlike } from '../../../ops/unchecked.ts'
 import type { ApiResponses } from '../../views/api.ts'

@@ -1,6 +1,6 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
-import { pluralize } from '../../../ops/format.ts'
+import { pluralize } from '../../../base/words.ts'
 import { failedBeforeTurn } from '../../../ops/format-limits.ts'
 import type { ListedRetry } from '../../views/api.ts'
 import { foldRetries, isPaging } from '../../views/fold.ts'

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useContext, useEffect } from 'preact/hooks'
-import { formatDuration, isTinyScan, pluralize, scanText } from '../../../ops/format.ts'
+import { pluralize } from '../../../base/words.ts'
+import { formatDuration, isTinyScan, scanText } from '../../../ops/format.ts'
 import type { ScanEstimate } from '../../../ops/store/scan.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
 import { postAction, useApi } from '../api-client.ts'

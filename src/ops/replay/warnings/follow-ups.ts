@@ -1,6 +1,6 @@
+import { pluralize, shellQuote } from '../../../base/words.ts'
 import type { LedgerRow } from '../../../ledger/format/ledger-row.ts'
 import { isDeclined, wasHandled } from '../../../ledger/format/state.ts'
-import { pluralize, shellQuote } from '../../format.ts'
 import type { HandlerRow } from '../../store/read-handlers.ts'
 import { lastManifestWith } from '../../wiring/handler-names.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'

@@ -1,5 +1,5 @@
+import { pluralize } from '../../../base/words.ts'
 import { destinationHash, queueHash } from '../../../table/sent.ts'
-import { pluralize } from '../../format.ts'
 import type { DeliveredRow } from '../../store/row-event.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'
 import type { Relays } from './read-relays.ts'
