@@ -1,5 +1,9 @@
+import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { createLedger, on, permanentError } from '../../../src/consumer/index.ts'
+import { createHoldReader } from '../../../src/ledger/dead-letters/hold-reader.ts'
+import { readHold } from '../../../src/ledger/store/dynamo-reads.ts'
+import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
 import { discard, discardRelated, forget, listDeadLetters, redrive, replay, showEvent } from '../../../src/ops/index.ts'
 import { itemSize } from '../../../src/transaction/check-transaction.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
@@ -78,7 +82,7 @@ describe('the cost of a hold', () => {
 
   describe('whose head waits for a namesake', () => {
     /** `ship` has a dead letter and stays. `mail` moves to the second queue. */
-    async function openSplit(dead = 'ship 1', handler = {}) {
+    async function openSplit(dead = 'ship 1', handler = {}, staying = ['ship']) {
       const shop = openWiredShop({ consumers: ['c', 'd'], names: ['ship', 'mail'], handler })
       const ledger = createLedger({
         client: shop.consumer.tap(shop.direct.dynamo),
@@ -91,10 +95,10 @@ describe('the cost of a hold', () => {
         )
         shop.deploy({ names: first, each: { d: { name: 'c', ledger, handlers } } })
       }
-      deploy(['ship', 'mail'], ['other'])
+      deploy([...staying, 'mail'], ['other'])
       shop.failOnly(dead)
       const [id] = await shop.order([1, 2], 'g')
-      deploy(['ship'], ['mail'])
+      deploy(staying, ['mail'])
       const consumers = shop.system.consumers.map((one, n) => ({
         ...one,
         ledgerTable: shop.ledgerTable,
@@ -102,7 +106,8 @@ describe('the cost of a hold', () => {
       }))
       const doneBy = (name: string): string[] => shop.done.filter((run) => run.startsWith(name))
       const options = { ...ANN, select: { ids: [id] }, outOfOrder: dead !== 'ship 1' }
-      return { shop, doneBy, release: () => redrive({ ...shop.system, consumers }, options) }
+      const system = { ...shop.system, consumers }
+      return { shop, system, deploy, doneBy, release: () => redrive(system, options) }
     }
 
     it('is the same for each new event', async () => {
@@ -122,6 +127,37 @@ describe('the cost of a hold', () => {
       expect(doneBy('ship')).toEqual(runsOf(['ship'], 1, 42))
     })
 
+    it('runs the parked events of a second handler first, once that has moved too', async () => {
+      const { shop, deploy, doneBy } = await openSplit('ship 1', {}, ['ship', 'bill'])
+      for (const key of [3, 4]) await shop.order([key], 'g')
+      deploy(['ship'], ['mail', 'bill'])
+      await shop.order([5], 'g')
+      await shop.run(MINUTE)
+      expect(doneBy('bill')).toEqual(runsOf(['bill'], 1, 5))
+    })
+
+    it('runs a passed position that `redrive --as` gives to the namesake', async () => {
+      const { shop, system, deploy, doneBy } = await openSplit('ship 1', {}, ['ship', 'bill'])
+      deploy(['ship'], ['mail', 'post'])
+      for (const key of [3, 4]) await shop.order([key], 'g')
+      await shop.run(MINUTE)
+      const consumers = system.consumers.map((one, n) => ({
+        ...one,
+        handlers: n === 0 ? ['c/ship'] : ['c/mail', 'c/post'],
+      }))
+      await redrive({ ...system, consumers }, { ...ANN, select: { handler: 'c/bill' }, as: 'c/post', outOfOrder: true })
+      await shop.run(MINUTE)
+      expect(doneBy('post')).toContain('post 2')
+    })
+
+    it('is released in both consumers by a redrive of the group', async () => {
+      const { shop, system, doneBy } = await openSplit()
+      shop.fix()
+      await redrive(system, { ...ANN, select: { all: true } })
+      await expectNothingLeft(shop)
+      expect([doneBy('ship'), doneBy('mail')]).toEqual([runsOf(['ship'], 1, 2), runsOf(['mail'], 1, 2)])
+    })
+
     it.each([
       [{}, ['mail 1', 'mail 2']],
       [{ onDeadLetter: 'continue' }, ['mail 2', 'mail 1']],
@@ -132,6 +168,55 @@ describe('the cost of a hold', () => {
       await expectNothingLeft(shop)
       expect([doneBy('other'), doneBy('mail')]).toEqual([['other 1', 'other 2'], runs])
     })
+  })
+})
+
+describe('parking a batch', () => {
+  it("stays below a transaction's 4 MB", async () => {
+    const shop = openWiredShop({
+      handler: { onDeadLetter: 'hold' },
+      decode: ([key = '']) => ({ id: key, key, source: 'old', type: 'order.placed', data: null }),
+    })
+    shop.send('1', 'g')
+    await shop.run()
+    for (const key of upTo(7, 2)) shop.send(`${key}${randomBytes(720_000).toString('base64')}`, 'g')
+    await shop.deliver()
+    expect(shop.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+    expect(await shop.listed()).toEqual(['1 dead', ...upTo(7, 2).map((key) => `${key} parked`)])
+  })
+
+  it('takes no later event along if it has failed for an earlier handler', async () => {
+    const shop = await openHeld(1, ['mail', 'ship'])
+    await writeLarge(shop, [2, 3])
+    shop.consumer.once(asks('TransactWriteItems'), refused('AccessDeniedException'))
+    await shop.run(HOUR)
+    await shop.release()
+    await expectNothingLeft(shop)
+    expect(shop.done.filter((run) => run.startsWith('mail'))).toEqual(runsOf(['mail'], 1, 3))
+  })
+
+  it('strands no event if the dead letter is discarded just before the write', async () => {
+    const shop = await openHeld(1, ['mail'])
+    const parked = Promise.withResolvers<void>()
+    const foundEmpty = Promise.withResolvers<void>()
+    let discarding: Promise<unknown> | undefined
+    // The command finds nothing to wake, and trims the hold only after the event is parked.
+    shop.operator.once(
+      asks('TransactWriteItems', '"#head"'),
+      precededBy(() => {
+        foundEmpty.resolve()
+        return parked.promise
+      }),
+    )
+    shop.consumer.once(asks('TransactWriteItems'), async (send) => {
+      discarding = discard(shop.system, shop.byId(1))
+      await foundEmpty.promise
+      return send().finally(parked.resolve)
+    })
+    await shop.order([2], 'g')
+    await discarding
+    await expectNothingLeft(shop)
+    expect(shop.done).toEqual(['mail 2'])
   })
 })
 
@@ -215,6 +300,20 @@ describe('a release that has read ahead', () => {
         ])
       },
     )
+  })
+
+  it("drops its pages once the hold's token has changed", async () => {
+    const shop = await openHeld(2, ['mail'])
+    const table = { client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock }
+    const { hold: id = '' } = (await readLedgerEntry(table, { id: shop.ids[1] ?? '', name: 'c/mail' }))?.row ?? {}
+    const reader = createHoldReader(table)
+    const firstName = async () => {
+      const hold = await readHold(table, id)
+      return (await reader.at(hold, hold.head)).key?.name
+    }
+    expect(await firstName()).toBe('c/mail')
+    await redrive(shop.direct, { ...ANN, as: 'c/post', select: { handler: 'c/mail' } })
+    expect(await firstName()).toBe('c/post')
   })
 
   it('runs replayed events at both of their positions', async () => {

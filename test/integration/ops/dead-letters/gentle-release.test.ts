@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { discard, redrive } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
-import { asks, atEachRequest, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
+import { asks, atEachRequest, followedBy, nth, precededBy, refused } from '../../../support/faults/wire.ts'
 import { lastingItems, runsOf } from '../../../support/setups/held-shop.ts'
 import { typeIn } from '../../../support/setups/wired-cli.ts'
 import { ANN, entriesRefused, fail, openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
@@ -76,6 +76,33 @@ describe('a redrive of a held group', () => {
     const shop = await openHeld(5)
     shop.operator.always(asks('SendMessageBatch'), entriesRefused)
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, kept: 13 })
+  })
+
+  it('keeps the followers if SQS has rejected the second of two dead letters', async () => {
+    const shop = openWiredShop({ names: NAMES })
+    shop.failOnly('mail 1', 'ship 1')
+    await shop.order(upTo(3), 'g')
+    shop.operator.always(nth(2, asks('SendMessageBatch')), entriesRefused)
+    expect(await redrive(shop.system, ALL)).toMatchObject({ done: 1, kept: 7 })
+  })
+
+  it.each([1, 2])('releases events whose id is that of SQS, even if message %i is handled at once', async (n) => {
+    const shop = openWiredShop({
+      handler: { onDeadLetter: 'hold' },
+      decode: (key, { messageId: id }) => ({ id, key, source: 'old', type: 'order.placed', data: null }),
+    })
+    for (const key of ['1', '2', '3']) shop.send(key, 'g')
+    await shop.run()
+    shop.fix()
+    shop.operator.once(
+      nth(n, asks('SendMessageBatch')),
+      followedBy(() => shop.run()),
+    )
+    await redrive(shop.system, ALL)
+    await shop.run(HOUR)
+    // The redrive gives each event a new id, so it loses its place in the hold.
+    expect(shop.done.toSorted()).toEqual(runsOf(['pay'], 1, 3))
+    expect(await shop.listed()).toEqual([])
   })
 
   it.each([{}, { perSecond: 2 }])('can be repeated after any request has failed, with %j', (options) =>
