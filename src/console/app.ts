@@ -4,6 +4,7 @@ import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { isOutboxError } from '../base/errors.ts'
 import { omitUndefined } from '../base/members.ts'
+import { type InTurn, oneAtATime } from '../base/one-at-a-time.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
 import { sha256 } from '../event/event.ts'
 import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
@@ -28,7 +29,6 @@ import { notFoundText, readEffectTotals, readEventDetails } from './views/event-
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
-import { type InTurn, oneAtATime } from './views/one-at-a-time.ts'
 import { type ResolveRequest, resolveLetters } from './views/resolve-letters.ts'
 import { createVerifyRuns, type VerifyActionInput, type VerifyRuns } from './views/verify-runs.ts'
 
@@ -154,9 +154,10 @@ function addReads(
   const checked = checkSystem('console', system)
   const after = (c: Context): { readonly after?: string } => omitUndefined({ after: c.req.query('after') })
   const crashes = async (): Promise<readonly Crash[]> => (await dev?.crashes()) ?? []
-  answer('status', async () =>
-    statusWithCrashes(await readHealth(checked, dev, runs.losses(), about.options, findFunction), await crashes()),
-  )
+  answer('status', async () => {
+    const health = await readHealth(checked, dev, runs.losses(), about.options, findFunction, withDlqs)
+    return statusWithCrashes(health, await crashes())
+  })
   const loadProblems = (): readonly RootCause[] =>
     dev?.files().flatMap((file) => loadProblem(file, checked.clock.now()) ?? []) ?? []
   answer('dev-problems', async () => {
@@ -186,7 +187,7 @@ function addReads(
     const find = (): ReturnType<typeof findEvents> => findEvents(checked, c.req.query('find') ?? '', dev)
     return dev === undefined ? withDlqs(find) : find()
   })
-  answer('event', (c) => readEventDetails(checked, c.req.query(), dev, findFunction))
+  answer('event', (c) => withDlqs(() => readEventDetails(checked, c.req.query(), dev, findFunction)))
   answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
   answer('group', async (c) => {
     const group = await readGroup(checked, c.req.query())

@@ -1,4 +1,5 @@
 import { isOutboxError } from '../../base/errors.ts'
+import { oneAtATime } from '../../base/one-at-a-time.ts'
 import { isFailedStart } from '../../testing/lambda/failed-start.ts'
 import type { Run, Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
@@ -48,18 +49,14 @@ export function returnUnstarted(run: Run<SqsEvent>, wake: Wake): Run<SqsEvent> {
  */
 export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent>, wake: Wake): Runner<SqsEvent> {
   const suspects = new Set<string | undefined>()
-  let line: Promise<unknown> = Promise.resolve()
+  const inTurn = oneAtATime()
 
   return {
     prepare: async () => async (invocation) => {
       const { messageId: id, receiptHandle = '' } = invocation.event.Records[0] ?? {}
       const runOn = async (runner: Runner<SqsEvent>): Promise<unknown> => (await runner.prepare())(invocation)
 
-      if (suspects.has(id)) {
-        const result = line.then(() => runOn(alone))
-        line = result.catch(() => {})
-        return result
-      }
+      if (suspects.has(id)) return inTurn(() => runOn(alone))
 
       return runOn(shared).catch(async (error: unknown) => {
         if (isOutboxError(error, 'UNAVAILABLE') && !isFailedStart(error)) {

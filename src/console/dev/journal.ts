@@ -178,7 +178,10 @@ export function createJournal(
     const hasStarted = (row: HandlerState): boolean =>
       !(isRunning(row) && row.runs === 1) || row.name === (request.committer ?? row.name)
     const isOwn = (row: HandlerState): boolean => calls.get(row.name)?.hasStarted === true || !isShared?.(row)
-    const rows = (await changedRows(part, failure === undefined)).filter(hasStarted).filter(isOwn)
+    // A row is still `redriven` if its handler is paused. It has the error of an earlier run.
+    const rows = (await changedRows(part, failure === undefined)).filter(
+      (row) => hasStarted(row) && isOwn(row) && stateNameOfRow(row) !== 'redriven',
+    )
 
     const handlers = rows.map((row) => {
       const { ms: reported = 0, committed, threwAfterCommit = false } = calls.get(row.name) ?? {}

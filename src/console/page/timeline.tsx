@@ -3,7 +3,8 @@ import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible, Lines, TruncatedList } from './collapsible.tsx'
-import { ActionButton, DueTime, EventLink, Name, nameOf, Sentence, StateLabel, Time, useAbout } from './parts.tsx'
+import { NextRun } from './next-run.tsx'
+import { ActionButton, EventLink, Name, nameOf, Sentence, StateLabel, Time, useAbout } from './parts.tsx'
 import { ResolveButtons } from './resolve-buttons.tsx'
 
 /** Caps the indentation, so that deeply nested events still have room for their text. */
@@ -57,7 +58,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
       <div class="line">
         <span>
           <Name text={name} /> <StateLabel name={stateName} text={text} />{' '}
-          <DueTime at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
+          <NextRun handler={name} at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
         {isDev && nextAt !== undefined && !planned && (
           <ActionButton run={() => postAction('retry', { id, handler: name })}>Retry now</ActionButton>

@@ -65,7 +65,7 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
     case 'dead':
       return { ...result(`, gave up after ${pluralize(attempts, 'attempt')}`), ...why }
     case 'parked':
-      return result(' behind a dead letter of its group')
+      return result(' in a held group')
     case 'waiting':
       if (turn !== undefined) {
         const failedBefore = failureBeforeTurn(row)

@@ -5,7 +5,7 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { totalParked } from '../../ops/holds/parked-counts.ts'
 import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
-import { adviceFor } from '../../ops/pause/paused-letters.ts'
+import { adviceFor, isParkedForPause } from '../../ops/pause/paused-letters.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
@@ -57,7 +57,7 @@ export function holdDetails(holds: Status['holds'], deployed: Status['deployed']
 export function handlerLines(status: Status): readonly RankedLine[] {
   const entries = status.handlers
     .flatMap((handler) => entriesOf(handler, status.pauses))
-    .filter((entry) => !isParkedForPause(entry, status))
+    .filter((entry) => !(isOnlyParked(entry) && isParkedForPause(entry.name, status.holds)))
   // An entry whose error is unknown gets a line of its own.
   const errorOf = ({ name, failure }: Entry): string => failureKind(failure) || name
   const holdersFirst = entries.toSorted((a, b) => Number(isOnlyParked(a)) - Number(isOnlyParked(b)))
@@ -74,11 +74,6 @@ export function handlerLines(status: Status): readonly RankedLine[] {
 function holderOf(entry: Entry, entries: readonly Entry[], { holds }: Status): Entry | undefined {
   const hold = isOnlyParked(entry) ? holds.find(({ handlers }) => handlers.includes(entry.name)) : undefined
   return hold && entries.find(({ name, dead }) => name === hold.handler && dead > 0)
-}
-
-function isParkedForPause(entry: Entry, { holds }: Status): boolean {
-  const own = isOnlyParked(entry) ? holds.filter(({ handlers }) => handlers.includes(entry.name)) : []
-  return own.length > 0 && own.every(({ pause }) => pause !== undefined)
 }
 
 function isOnlyParked(entry: Entry): boolean {

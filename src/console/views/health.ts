@@ -1,3 +1,4 @@
+import type { InTurn } from '../../base/one-at-a-time.ts'
 import { pluralize } from '../../base/words.ts'
 import { type Concern, noticeText } from '../../ops/notice.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
@@ -24,8 +25,9 @@ export async function readHealth(
   losses: readonly VerifyRun[] = [],
   systemFlags = '',
   findFunction?: FindFunction,
+  withDlqs?: InTurn,
 ): Promise<ApiResponses['status']> {
-  const read = await readInternalStatus(system, findFunction)
+  const read = await readInternalStatus(system, findFunction, withDlqs)
   const unaccounted = Math.max(0, ...losses.map(({ result }) => result?.unaccounted ?? 0))
   const text = `a check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { decodeBody } from '../../event/codec.ts'
 import { rowKey } from '../../table/row.ts'
@@ -25,8 +26,14 @@ export async function withLabels<Item extends Listed>(
       group === undefined || sequence === undefined ? { source, key: key ?? id } : { source, group, sequence },
     )
   })
-  const rows = (await ifAllowed(readRowsWithData(system, keys.slice(0, limit)), '', new Set())) ?? []
-  const labels = new Map(rows.map((row) => [row.summary.id, labelsOf(row)]))
+
+  const labels = new Map<string, ReturnType<typeof labelsOf>>()
+  // A search reads thousands of rows, and must not keep all their bodies in memory.
+  for (const some of chunksOf(keys.slice(0, limit), MAX_READ)) {
+    const rows = await ifAllowed(readRowsWithData(system, some), '', new Set())
+    if (rows === undefined) break
+    for (const row of rows) labels.set(row.summary.id, labelsOf(row))
+  }
   return items.map((item) => ({ ...item, ...labels.get(item.id) }))
 }
 

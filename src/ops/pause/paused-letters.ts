@@ -38,6 +38,12 @@ export function withPauses(
   })
 }
 
+/** Whether all groups in which events are parked for this handler wait for a pause. False if there are none. */
+export function isParkedForPause(handler: string, holds: readonly PausableHold[]): boolean {
+  const own = holds.filter(({ handlers }) => handlers.includes(handler))
+  return own.length > 0 && own.every(({ pause }) => pause !== undefined)
+}
+
 /** What lets a held group go on. `deployed` has the names of all handlers that are known to exist. */
 export function adviceFor(hold: PausableHold, deployed: readonly string[]): ReturnType<typeof releaseOf> {
   if (hold.pause === undefined) return releaseOf(hold, deployed)
@@ -52,9 +58,13 @@ export function readPausesIfPossible(system: CheckedSystem): Promise<readonly Pa
   return readPauses(system, new Set()).catch(() => [])
 }
 
-/** Warns of each pause that delays the events that are redriven to these handlers. */
-export async function pauseWarnings(system: CheckedSystem, handlers: readonly string[]): Promise<readonly string[]> {
+/** Warns of each pause that delays the events that go to these handlers. `events` names them at the start of a sentence. */
+export async function pauseWarnings(
+  system: CheckedSystem,
+  handlers: readonly string[],
+  events = 'Redriven events',
+): Promise<readonly string[]> {
   return (await readPausesIfPossible(system))
     .filter(({ name }) => handlers.some((handler) => selectsHandler(name, handler)))
-    .map(({ name }) => `${name} is paused. Redriven events wait until the pause ends.`)
+    .map(({ name }) => `${name} is paused. ${events} wait until the pause ends.`)
 }

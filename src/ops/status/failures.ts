@@ -2,7 +2,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
 import { heldGroups } from '../holds/list-holds.ts'
 import type { PauseState } from '../pause/pause.ts'
-import { type PausableHold, waitsForPause, withPauses } from '../pause/paused-letters.ts'
+import { isParkedForPause, type PausableHold, waitsForPause, withPauses } from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
@@ -17,8 +17,8 @@ export type HandlerStatus = {
   readonly retrying: number
   /**
    * The number of events that are deferred without using up an attempt, as after `retryLater`. It includes redriven
-   * dead letters that wait for a pause. Events that wait for a rate limit or for their next page of work are not
-   * included. `status` reports those in its `planned` field.
+   * dead letters that wait for a pause, unless they are parked. Events that wait for a rate limit or for their next page of
+   * work are not included. `status` reports those in its `planned` field.
    */
   readonly waiting: number
   /**
@@ -114,12 +114,15 @@ export async function readFailures(
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
   const items = letters.map(({ item }) => item)
+  const holds = withPauses(heldGroups(letters), items, pauses)
 
   return {
-    handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], pauses, now)),
+    handlers: names.map((name) =>
+      summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], { pauses, holds }, now),
+    ),
     lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
     items,
-    holds: withPauses(heldGroups(letters), items, pauses),
+    holds,
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
     ...omitUndefined({ planned: undefinedIfEmpty(planned) }),
@@ -139,12 +142,13 @@ function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNull
 }
 
 const PAUSED_REASON = 'redriven, and waiting for the pause to end'
+const PARKED_FOR_PAUSE = 'parked until the pause ends'
 
 function summarize(
   name: string,
   retries: readonly JudgedRetry[],
   letters: readonly DeadItem[],
-  pauses: readonly PauseState[],
+  { pauses, holds }: Pick<Failures, 'holds'> & { readonly pauses: readonly PauseState[] },
   now: number,
 ): HandlerStatus {
   const stateOf = (item: DeadItem): 'parked' | 'paused' | 'dead' => {
@@ -153,8 +157,11 @@ function summarize(
   }
   const { dead = [], parked = [], paused = [] } = Object.groupBy(letters, stateOf)
   const waiting = retries.filter(({ state }) => state === 'waiting').length
-  const open = [...retries, ...paused.map((item) => ({ ...item, reason: PAUSED_REASON }))]
-  const telling = [open, dead].find(({ length }) => length > 0) ?? parked
+  const open = [...retries, ...paused]
+  // Waiting for a pause is not an error, so it must not hide one.
+  const forPause = paused.map((item) => ({ ...item, reason: PAUSED_REASON }))
+  const inHolds = isParkedForPause(name, holds) ? parked.map((item) => ({ ...item, reason: PARKED_FOR_PAUSE })) : parked
+  const main = mainFailure([retries, forPause, dead].find(({ length }) => length > 0) ?? inHolds, now)
 
   return {
     name,
@@ -166,7 +173,8 @@ function summarize(
     parked: parked.length,
     overdue: retries.filter(({ isOverdue }) => isOverdue).length,
     late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
-    ...mainFailure(telling, now),
+    ...main,
+    since: paused.reduce((first, { since }) => Math.min(first, since), main.since),
     ...(open.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),
     ...omitUndefined({ nextAt: retries.toSorted((a, b) => a.nextAt - b.nextAt)[0]?.nextAt }),
   }

@@ -1,3 +1,4 @@
+import type { InTurn } from '../../base/one-at-a-time.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { StatusFacts } from './status-facts.ts'
@@ -15,6 +16,7 @@ const MAX_READ = 200
 export async function countResolvedCopies(
   system: CheckedSystem,
   { consumers, handlers }: StatusFacts,
+  withDlqs: InTurn = (read) => read(),
 ): Promise<number> {
   const filled = consumers.filter(({ deadLetters }) => deadLetters.visible + deadLetters.inFlight > 0)
   if (filled.length === 0 || handlers.some(({ dead }) => dead > 0)) return 0
@@ -24,11 +26,13 @@ export async function countResolvedCopies(
   const enough = new AbortController()
   let read = 0
   let isOpen = false
-  const rest = await eachCopy(reading, [], { signal: enough.signal, unchecked: new Set() }, async (copies) => {
-    read += copies.length
-    isOpen ||= copies.some(({ kind }) => kind !== 'resolved')
-    if (isOpen || read >= MAX_READ) enough.abort()
-  }).catch(() => undefined)
+  const rest = await withDlqs(() =>
+    eachCopy(reading, [], { signal: enough.signal, unchecked: new Set() }, async (copies) => {
+      read += copies.length
+      isOpen ||= copies.some(({ kind }) => kind !== 'resolved')
+      if (isOpen || read >= MAX_READ) enough.abort()
+    }),
+  ).catch(() => undefined)
 
   return rest === undefined || isOpen ? 0 : rest.leftover
 }

@@ -105,6 +105,7 @@ export async function retryWhilePaused(page: Page, folder: string): Promise<void
   const id = await shop.write({})
   await open(page, 'Retries 1')
   await shop.post('pause', { name: 'shop', by: 'ann' })
+  await page.getByRole('cell', { name: 'waits for the pause to end' }).waitFor()
   await press(page, 'Retry now')
   await page
     .getByRole('alert')
@@ -113,9 +114,11 @@ export async function retryWhilePaused(page: Page, folder: string): Promise<void
   await examine(page, 'retry-paused')
 
   await shop.visit(`/event?id=${id}`)
+  await shows(page, 'the next attempt waits for the pause to end')
   await press(page, 'Retry now')
   await shows(page, 'Resume it first')
   await shop.post('resume', { name: 'shop' })
+  await shows(page, 'the next attempt runs')
   await press(page, 'Retry now')
   await page.locator('.handling .handled').waitFor()
   say('"Retry now" says why a paused handler does not run')

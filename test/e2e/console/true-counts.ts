@@ -21,7 +21,8 @@ export async function redrivePaused(page: Page, folder: string): Promise<void> {
   await using shop = await openShop(page, folder, `${FAILS_UNTIL_FIXED}, on('order.paid', 'bill', () => {})`, EXISTS)
   const run = async (command: string): Promise<string> =>
     (await paste(`npx dynamodb-outbox ${command} --dev ${new URL(shop.url).port}`, folder)).said.replace(/\s+/g, ' ')
-  for (const key of ['a', 'b']) await shop.write({ key })
+  const ungrouped = await shop.write({ key: 'a' })
+  await shop.write({ key: 'b' })
   const id = await shop.write({ key: 'first', group: 'ann' })
   await shop.write({ key: 'second', group: 'ann' })
   await figure(page, /^3 .*dead$/)
@@ -42,6 +43,10 @@ export async function redrivePaused(page: Page, folder: string): Promise<void> {
   await shows(page, /shop\/ship is paused by console.*: 5 events wait for it/)
   await figure(page, /^0 .*dead$/)
   assert.equal(await page.locator('.causes > li').count(), 1)
+
+  await shop.visit(`/event?id=${ungrouped}`)
+  await shows(page, 'redrive by console')
+  assert.equal(await page.locator('.steps > li', { hasText: 'no truck' }).count(), 1)
 
   await shop.visit(`/event?id=${id}`)
   await shows(page, 'Resume it to let the group go on')

@@ -51,6 +51,7 @@ export function Events() {
             <input
               name="find"
               type="search"
+              size={26}
               defaultValue={find}
               aria-label="Id, type, key, timer or group"
               placeholder="Id, type, key, timer or group"

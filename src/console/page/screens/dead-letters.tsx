@@ -25,7 +25,7 @@ import {
 } from '../parts.tsx'
 import { ResumeAdvice } from '../pause-button.tsx'
 import { ResolveButtons } from '../resolve-buttons.tsx'
-import { StatusContext } from '../status.ts'
+import { StatusContext, usePauses } from '../status.ts'
 
 /**
  * The screen that lists dead letters. It does not poll, but reloads when the status shows a change in them, or the user
@@ -111,8 +111,7 @@ function KindOfFailure({ group, items, isWholeList, again }: KindProps) {
   const reason = own.find(({ id }) => id === example)?.reason
   const onTheWay = own.filter((item) => !['dead', 'unknown'].includes(stateNameInListing(item)))
   const isRedriven = own.length > 0 && own.every(({ redriven }) => redriven)
-  const { pauses = [] } = useContext(StatusContext).status ?? {}
-  const pause = isRedriven ? pauses.find(({ name }) => `${handler}/`.startsWith(`${name}/`)) : undefined
+  const [pause] = usePauses(handler)
   const isExactFilter =
     isWholeList &&
     failure !== '' &&
@@ -129,7 +128,7 @@ function KindOfFailure({ group, items, isWholeList, again }: KindProps) {
         {group.count > 1 && reason !== failure && 'The other errors differ at most in ids, numbers and names. '}
         <a href={eventAddress(example)}>Show the first event</a>
       </p>
-      {pause && <ResumeAdvice name={pause.name} why="These were redriven, and wait for it." />}
+      {isRedriven && pause && <ResumeAdvice name={pause.name} why="These were redriven, and wait for it." />}
       <ResolveButtons
         select={{ handler, ids: own.map(({ id }) => id) }}
         onTheWay={onTheWay.map(({ id }) => id)}

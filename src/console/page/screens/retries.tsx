@@ -8,10 +8,10 @@ import { limitText } from '../../views/limit-text.ts'
 import { pausedText } from '../../views/paused-text.ts'
 import { postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
+import { NextRun } from '../next-run.tsx'
 import {
   ActionButton,
   Command,
-  DueTime,
   ErrorAlert,
   EventLink,
   eventAddress,
@@ -179,7 +179,7 @@ function Alike({ first, all }: { readonly first: ListedRetry; readonly all: read
               <small>runs now</small>
             ) : (
               <>
-                <DueTime at={nextAt} />{' '}
+                <NextRun handler={handler} at={nextAt} />{' '}
                 {isDev && !isPlanned && !turn && !hasCrashed && (
                   <ActionButton run={() => postAction('retry', { id, handler })}>Retry now</ActionButton>
                 )}
