@@ -18,6 +18,7 @@ it('`status` fails for redriven dead letters that wait for a pause, and still sh
   shop.skip(1000)
   await shop.order(['c'])
   await pauseNow(shop, 'c/pay')
+  expect((await readStatus(shop.system)).handlers).toMatchObject([{ waiting: 0, dead: 2 }])
   await redrive(shop.system, { ...ANN, select: { all: true } })
   await shop.run()
 
