@@ -12,6 +12,18 @@ type Properties = Record<string, unknown>
 const ignores = (path: string) => expect.stringContaining(`its schema ignores or replaces ${path}, which`)
 const differsIn = (path: string) => expect.stringContaining(`a handler would get another value for ${path}.`)
 
+describe('an added property is no default', () => {
+  it('if the schema does not check it', async () => {
+    const schema = z.looseObject({ id: z.number() }).transform((data) => ({ token: 'SECRET', ...data }))
+    expect(await storedOrRefused(schema, { id: 1 })).toEqual({ id: 1 })
+  })
+
+  it('if the schema would change it again', async () => {
+    const inCents = z.number().transform((euros) => euros * 100)
+    expect(await storedOrRefused(z.object({ fee: inCents.prefault(2) }), {})).toEqual({})
+  })
+})
+
 describe('a schema that filters or sorts a list', () => {
   const zodLine = z.object({
     sku: z.string(),
