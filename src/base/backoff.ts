@@ -37,7 +37,7 @@ export function retryBackoff(attempts: number, { firstSeconds, capSeconds }: Bac
  * message that waits for days would reach the `maxReceiveCount` of 1,000, and SQS would move it to the dead-letter
  * queue.
  */
-const MANY_RECEIVES = 100
+export const MANY_RECEIVES = 100
 const LONGEST_WAIT_SECONDS = 12 * 3600
 
 /**

@@ -34,11 +34,11 @@ export async function keepAlarmOn(
 }
 
 /**
- * Passes a release on to a new message, because SQS is about to remove the one in flight. `row` and `letter` are the
- * parked event that runs next. Returns true if the message in flight may be deleted.
+ * Passes a release on to a new message, because the one in flight has many receives, or is about to expire. `row` and
+ * `letter` are the parked event that runs next. Returns true if the message in flight may be deleted.
  *
- * If the hold has not advanced since that message was sent, one event has used it up alone. It then becomes a dead
- * letter like any other, so hand-overs cannot go on without progress.
+ * If the hold has not advanced since that message was sent, one event has used it up alone. In the end, it becomes
+ * a dead letter like any other, so hand-overs cannot go on without progress.
  */
 export async function handOver(
   { queue, logger, clock }: ConsumerDependencies,

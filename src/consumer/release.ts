@@ -1,3 +1,4 @@
+import { MANY_RECEIVES } from '../base/backoff.ts'
 import { earlyDeadLetterJob, type Job } from '../handler/task/jobs.ts'
 import { isEarlyDeadLetterJob } from '../handler/task/task.ts'
 import { readInTime } from '../handler/timeout/request-limit.ts'
@@ -152,12 +153,14 @@ async function runStep(state: Release, own: Job, parked: Parked): Promise<End | 
   const { dependencies, received, cleanup } = state
   const { slot, row, message } = parked
   const job = isEarlyDeadLetterJob(own) ? earlyDeadLetterJob(parked.job, own.reason ?? '') : parked.job
-  const isRunningOut = isEarlyDeadLetterJob(own) || isExpiring(dependencies, received.message)
+  // Delays grow with the receive count, so a parked event would pay for the receives of all events before it.
+  const isWorn = !state.hasRun && received.message.receiveCount >= MANY_RECEIVES
+  const needsNewMessage = isWorn || isEarlyDeadLetterJob(own) || isExpiring(dependencies, received.message)
 
-  if (state.mustConfirm || isRunningOut) {
+  if (state.mustConfirm || needsNewMessage) {
     const hold = await cleanup.flush()
     if (hold === undefined) return OUTDATED
-    if (isRunningOut && (await handOver(dependencies, received.message, hold, row, message))) return DONE
+    if (needsNewMessage && (await handOver(dependencies, received.message, hold, row, message))) return DONE
     state.mustConfirm = false
   }
   if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
