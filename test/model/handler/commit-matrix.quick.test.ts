@@ -39,7 +39,7 @@ function fail(): never {
 }
 
 function takeOverOnce({ ledger }: CommitSite, { before }: Turn): void {
-  const row = ledger.items().find(({ token }) => token !== undefined)
+  const row = ledger.items().find(({ lease }) => lease !== undefined)
   if (before === 0) ledger.put({ ...row, token: { S: 'of another process' } })
 }
 

@@ -273,11 +273,12 @@ describe('restoring a ledger', () => {
       { orders: 4 },
     )
     if (mistake !== 'queue') {
-      page.says("Purge the consumer's queue, and wait a minute")
+      page.says('Wait five minutes before the purge, and five after it')
       traffic.isOn = false
       await untilSent(shop)
+      await shop.pass(5 * MINUTE)
       shop.queuesOf('shop').queue.purge()
-      await shop.pass(MINUTE)
+      await shop.pass(5 * MINUTE)
     }
     await rescue()
     page.says('Purge the dead-letter queue')

@@ -87,7 +87,8 @@ describe("an event that reuses an earlier event's id", () => {
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })
     await end(world, await live(world, false))
-    world.deploy({ handlers: [pay] })
+    // A new version, because a return to the first one would be a rollback.
+    world.deploy({ handlers: [pay, world.handler('track', 'parcel.sent')] })
     await live(world, false)
     world.skip(LATER)
     expect(await world.check()).toMatchObject({ ok: true, checked: 2 })
