@@ -57,7 +57,7 @@ const isPaused = (handler: string, paused: readonly string[]): boolean =>
   paused.some((name) => selectsHandler(name, handler))
 
 const holdsOf = ({ holds }: Status, paused: readonly string[]): Status['holds'] =>
-  holds.filter(({ pause, handler }) => pause !== undefined && isPaused(handler, paused))
+  holds.filter(({ pause, handler }) => pause !== undefined && (paused.includes(pause) || isPaused(handler, paused)))
 
 /** Rules 1 and 3. */
 function countQueued(system: CheckedSystem, status: Status, paused: readonly string[]): Counts {
@@ -92,9 +92,12 @@ function findWaiting(deliveries: readonly Delivery[], status: Status, paused: re
   const groupOf = ({ handler, source, group, id }: Omit<Delivery, 'state'>): string =>
     JSON.stringify([consumerPart(handler), source, group ?? id])
   const held = new Set(holdsOf(status, paused).map(groupOf))
+  // A redrive to another handler runs at once, unless a message that waits for the pause is ahead of it.
+  const waits = ({ handler, state }: Delivery): boolean =>
+    IN_QUEUE.includes(state) && isPaused(handler, state === 'redriven' ? paused.map(consumerPart) : paused)
 
   return [...Map.groupBy(deliveries, groupOf)].flatMap(([group, all]) => {
-    const own = all.filter(({ handler, state }) => IN_QUEUE.includes(state) && isPaused(handler, paused))
+    const own = all.filter(waits)
     const first = own.reduce((least, { sequence = 0 }) => Math.min(least, sequence), Number.POSITIVE_INFINITY)
     const behind = all.filter(({ state, sequence = 0 }) =>
       state === 'parked' ? held.has(group) : state === 'not started' && (held.has(group) || sequence > first),

@@ -10,6 +10,7 @@ import { type PauseState, readPauses } from './pause.ts'
  *
  *   1. A redriven dead letter of a paused handler.
  *   2. A held group whose first event belongs to a paused handler, unless that event still needs a redrive.
+ *   3. A held group whose first event was redriven, and that has parked events for a paused handler.
  */
 
 /** `pause` is the name of the pause that the group waits for. */
@@ -23,7 +24,7 @@ export function waitsForPause({ redriven, handler }: DeadItem, pauses: readonly 
   return redriven === true && pauseOf(handler, pauses) !== undefined
 }
 
-/** Rule 2. `items` must have the first event of each hold. */
+/** Rules 2 and 3. `items` must have the first event of each hold. */
 export function withPauses(
   holds: readonly HeldGroup[],
   items: readonly DeadItem[],
@@ -32,8 +33,10 @@ export function withPauses(
   const redriven = new Set(items.flatMap(({ redriven, handler, id }) => (redriven ? `${handler} ${id}` : [])))
   return holds.map((hold) => {
     const { handler, id, state = 'dead' } = hold
-    const needsOperator = (state === 'dead' || state === 'unknown') && !redriven.has(`${handler} ${id}`)
-    const pause = needsOperator ? undefined : pauseOf(handler, pauses)
+    const isRedriven = redriven.has(`${handler} ${id}`)
+    if ((state === 'dead' || state === 'unknown') && !isRedriven) return hold
+
+    const [pause] = [handler, ...(isRedriven ? hold.handlers : [])].flatMap((one) => pauseOf(one, pauses) ?? [])
     return pause === undefined ? hold : { ...hold, pause }
   })
 }

@@ -47,6 +47,18 @@ it('`status` names no dead letter for a group that only waits for a pause', asyn
   expect(words).not.toMatch(/behind a dead letter|dynamodb-outbox redrive/)
 })
 
+it("`status` advises to resume if a redrive waits behind another handler's pause", async () => {
+  const shop = openWiredShop({ names: ['pay', 'ship'] })
+  shop.failOnly('pay a')
+  await shop.order(['a', 'b'], 'ann')
+  await pauseNow(shop, 'c/ship')
+  await redrive(shop.system, { ...ANN, select: { all: true } })
+
+  const { words } = await typeIn(shop, 'status')
+  expect(words).toContain('c/ship is paused. Resume it to let the group go on')
+  expect(words).not.toContain('dynamodb-outbox redrive')
+})
+
 it.each([
   ['c/ship', true],
   ['c', true],
