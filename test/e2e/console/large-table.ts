@@ -83,9 +83,8 @@ async function readLinks(page: Page): Promise<readonly string[]> {
 }
 
 async function search(page: Page, shop: Shop, text: string): Promise<readonly string[]> {
-  await page.goto(shop.url('/timers'))
-  // The page removes the token from its address when it starts, which can abort the next navigation.
-  await page.waitForLoadState('networkidle')
+  // An address that differs only in its token makes the page reload itself, which can abort the next navigation.
+  await page.goto('about:blank')
   await page.goto(shop.url())
   await page.getByRole('searchbox').fill(text)
   await Promise.all([

@@ -10,7 +10,7 @@ it("a route with body: 'data' sends the same messages as in the last release", a
   const { deploy, clock } = await createWorld(LAST_RELEASE)
   const [old, now] = [await deploy(LAST_RELEASE), await deploy('main')]
   const sides = Object.entries({ old, now }).map(([name, { api }]) => {
-    const { client, queueUrl, queue } = createFakeSqs({ clock })
+    const { client, queueUrl, queue } = createFakeSqs({ clock, queueName: `${name}.fifo` })
     return { queue, to: api.createSqsPublisher({ client, queueUrl, name, body: 'data' }) }
   })
   await old.write(...PAYLOADS.map((data) => order('any', { group: 'ann', data, headers: { tenant: 'blue' } })))

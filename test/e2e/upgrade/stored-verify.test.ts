@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { VerifyOptions } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
-import { through } from '../../support/faults/through.ts'
+import { type Around, through } from '../../support/faults/through.ts'
 import { load, type Release } from '../../support/project/released.ts'
 import { changesSince, type Scene, takeOver } from './change.ts'
 import { type Deployment, order, type World } from './world.ts'
@@ -25,6 +25,15 @@ function withSlowScans(world: World): World {
     return send(name === 'Scan' ? { Limit: 1 } : {})
   })
   return { ...world, system: { ...world.system, dynamo } }
+}
+
+/** A dump is loaded into new tables, and a repair keeps the events that are older than their ledger. */
+function withOldTables(world: World): World {
+  const backdate: Around = async ({ name }, send) => {
+    const answer = Object(await send())
+    return name === 'DescribeTable' ? { Table: { ...answer.Table, CreationDateTime: new Date(0) } } : answer
+  }
+  return { ...world, system: { ...world.system, dynamo: through(world.system.dynamo, backdate) } }
 }
 
 /** Event `a` is handled, and the others are lost in a queue purge. Then `more` happens. */
@@ -61,7 +70,7 @@ describe.each(changesSince('0.1.0-third-build').filter(([, { from }]) => from ==
       await now.sweep()
       sqs.queue.purge()
       const unchecked = [expect.stringContaining('has never stored its handlers')]
-      expect(await check(now, world, { repair: { by: 'bob' } })).toMatchObject({
+      expect(await check(now, withOldTables(world), { repair: { by: 'bob' } })).toMatchObject({
         ok: false,
         unaccounted: 1,
         repaired: 1,
