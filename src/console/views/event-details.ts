@@ -24,7 +24,7 @@ import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
 import type { ApiResponses, ConsoleInfo, DevFile, DevTools, EventDetails } from './api.ts'
 import { loadProblem } from './dev-problems.ts'
-import { awaitedHandlers, ownSteps, timelineEventOf } from './timeline-event.ts'
+import { ownSteps, timelineEventOf, unstartedHandlers } from './timeline-event.ts'
 import { readWholeChain } from './whole-chain.ts'
 
 /*
@@ -97,7 +97,7 @@ function filesOwing(
   const finished = handlers.filter(({ name }) => !owedBy.some((one) => one.name === name))
   const files =
     dev === undefined || (row && !['pending', 'relayed'].includes(stateNameInOutbox(row))) ? [] : dev.files()
-  return files.filter((file) => !file.outline || awaitedHandlers([file], (event ?? row)?.type, finished).length > 0)
+  return files.filter((file) => !file.outline || unstartedHandlers([file], (event ?? row)?.type, finished).length > 0)
 }
 
 function searchOptionsOf(query: Query): SearchOptions {

@@ -10,7 +10,7 @@ import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import { rowNames } from '../../table/row.ts'
 import type { DevTools, EventLine } from './api.ts'
 import { failureOf, progressOf, worstOf } from './describe-state.ts'
-import { awaitedHandlers, describeWithRuns } from './timeline-event.ts'
+import { describeWithRuns, unstartedHandlers } from './timeline-event.ts'
 
 /** The contents of the local outbox and ledger tables of `dev`. */
 export type LocalTables = {
@@ -92,7 +92,7 @@ export function lineOf(summary: RowSummary): EventLine {
   return { id, stateName: stateNameInOutbox(summary), ...facts }
 }
 
-const AWAITED = { stateName: 'not started' } as const
+const UNSTARTED = { stateName: 'not started' } as const
 
 /**
  * Builds the console's event list under `dev`: one line per outbox row, with the most severe state among the event's
@@ -107,9 +107,9 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const own = ledgerEntries.get(row.id) ?? []
     const line = lineOf(row)
     const results = own.map((one) => describeWithRuns(one, () => dev.runs(row.id)))
-    const awaited = awaitedHandlers(files, row.type, own).map(() => AWAITED)
+    const unstarted = unstartedHandlers(files, row.type, own).map(() => UNSTARTED)
     const isAwaited = awaited.length > 0
-    const handlers = own.length > 0 ? [...results, ...awaited] : []
+    const handlers = own.length > 0 ? [...results, ...unstarted] : []
 
     const worst = unhandled.has(row.id) ? 'unhandled' : worstOf(handlers)?.stateName
     const stateName = worst ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)

@@ -7,7 +7,7 @@ import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import type { DevTools } from './api.ts'
 import { lineOf, readLocalTables } from './local-events.ts'
 import type { PausedCount, PausedEvents } from './paused-text.ts'
-import { awaitedHandlers } from './timeline-event.ts'
+import { unstartedHandlers } from './timeline-event.ts'
 
 /*
  * How many events wait for a pause to end? Those that a paused handler has yet to run, also after a failure or a redrive,
@@ -118,7 +118,7 @@ async function readDeliveries(system: CheckedSystem, dev: DevTools): Promise<rea
       const event = lineOf(row)
       return [
         ...own.map((one) => ({ ...event, handler: one.name, state: stateNameOfRow(one) })),
-        ...awaitedHandlers(files, row.type, own).map((handler) => ({
+        ...unstartedHandlers(files, row.type, own).map((handler) => ({
           ...event,
           handler,
           state: 'not started' as const,

@@ -15,7 +15,7 @@ import { describeState, type HandlerResult, progressOf, stackOf, worstOf } from 
  * Returns the names of the handlers that subscribe to an event's `type` but have not started on it yet. `files` are the
  * consumer modules that `dev` has loaded.
  */
-export function awaitedHandlers(
+export function unstartedHandlers(
   files: readonly DevFile[],
   type: string | undefined,
   started: readonly { readonly name: string }[],
@@ -37,7 +37,7 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
   // `dev` then still delivers the event.
   const awaited =
     dev !== undefined && isUntouched && stateNameInChain(event) === 'relayed'
-      ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
+      ? unstartedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
       : handlersWithoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
   const handlers = [
     ...event.handlers.map((row) => handlerStory(row, runs)),
