@@ -8,9 +8,19 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
 /** What releases a held group. `text` has no final period, and `command` is a dry run. */
 type Release = { readonly text: string; readonly command: string }
 
+/** Returns the deployed handler that seems to be the new name of an absent one. */
+export type FindSuccessor = (absent: string) => string | undefined
+
 /** `deployed` has the names of all handlers that are known to exist. */
-export function releaseOf(hold: HeldGroup, deployed: readonly string[]): Release {
+export function releaseOf(hold: HeldGroup, deployed: readonly string[], findSuccessor?: FindSuccessor): Release {
   const removed = absentHandlerOf(hold, deployed)
+  const as = removed && findSuccessor?.(removed)
+  // Setting a renamed handler's events aside would let the group's later events overtake them.
+  if (as !== undefined)
+    return {
+      text: `${removed} is no longer deployed, so its events block the group. If ${as} is its new name, redrive them with --as. Otherwise, use --set-aside: the group goes on, and they stay dead letters until you redrive or discard them`,
+      command: commandLine('redrive', [], { handler: removed, as }),
+    }
   if (removed !== undefined)
     return {
       text: `${removed} is no longer deployed, so its events block the group. If you have renamed it, redrive them with --as. Otherwise, set them aside: the group goes on, and they stay dead letters until you redrive or discard them`,

@@ -1,6 +1,6 @@
 import type { HeldGroup } from '../../base/held-group.ts'
 import { commandLine } from '../command-line.ts'
-import { releaseOf } from '../holds/release-advice.ts'
+import { type FindSuccessor, releaseOf } from '../holds/release-advice.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { type PauseState, readPauses } from './pause.ts'
@@ -48,8 +48,12 @@ export function isParkedForPause(handler: string, holds: readonly PausableHold[]
 }
 
 /** What lets a held group go on. `deployed` has the names of all handlers that are known to exist. */
-export function adviceFor(hold: PausableHold, deployed: readonly string[]): ReturnType<typeof releaseOf> {
-  if (hold.pause === undefined) return releaseOf(hold, deployed)
+export function adviceFor(
+  hold: PausableHold,
+  deployed: readonly string[],
+  findSuccessor?: FindSuccessor,
+): ReturnType<typeof releaseOf> {
+  if (hold.pause === undefined) return releaseOf(hold, deployed, findSuccessor)
   return {
     text: `${hold.pause} is paused. Resume it to let the group go on`,
     command: commandLine('resume', [hold.pause]),

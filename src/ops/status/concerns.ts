@@ -6,7 +6,7 @@ import { pluralize, shellQuote } from '../../base/words.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime } from '../format.ts'
-import { needsRedrive, releaseAllCommand } from '../holds/release-advice.ts'
+import { type FindSuccessor, needsRedrive, releaseAllCommand } from '../holds/release-advice.ts'
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
@@ -109,6 +109,7 @@ export function judgeStatus(
   unrouted: readonly RowSummary[] = [],
   deployed: readonly string[] = [],
   items: readonly DeadItem[] = [],
+  findSuccessor?: FindSuccessor,
 ): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
@@ -119,7 +120,7 @@ export function judgeStatus(
     concerns: [
       ...aboutOutbox(facts, system, unrouted),
       ...aboutHandlers(facts, leftover),
-      ...aboutHolds(facts, deployed, items),
+      ...aboutHolds(facts, deployed, items, findSuccessor),
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
       ...inFlightConcerns(facts),
@@ -279,10 +280,11 @@ function* aboutHolds(
   { holds }: StatusFacts,
   deployed: readonly string[],
   items: readonly DeadItem[],
+  findSuccessor: FindSuccessor | undefined,
 ): Generator<InternalConcern> {
   const isDue = (hold: PausableHold): boolean => hold.pause === undefined && needsRedrive(hold, deployed)
   const releaseAll = releaseAllCommand(holds.filter(isDue), deployed, items)
-  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: adviceFor(hold, deployed) }))
+  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: adviceFor(hold, deployed, findSuccessor) }))
   for (const [n, { hold, release }] of named.entries()) {
     const comesNext = release.text === named[n + 1]?.release.text
     const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`

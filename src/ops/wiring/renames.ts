@@ -2,8 +2,8 @@ import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isRival } from '../../ledger/manifests/rivals.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { consumerPart } from '../system.ts'
-import { handlersOf, typesOfHandler } from './handler-names.ts'
-import { historyOf, nextHandlers } from './version-history.ts'
+import { handlersOf, typesIn, typesOfHandler } from './handler-names.ts'
+import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
 
 /*
@@ -14,9 +14,11 @@ import type { WiredConsumer } from './wiring.ts'
 /** Two names that may belong to one handler. `other` has received an event that `name` has not finished. */
 export type Rename = { readonly name: string; readonly other: string }
 
+type Versions = { readonly manifests: readonly Manifest[] | undefined; readonly nextVersion?: Manifest | undefined }
+
 /** Pairs each of `names` with those of `others` that may be the same handler. */
 export function possibleRenames(
-  consumer: { readonly manifests: readonly Manifest[] | undefined; readonly nextVersion?: Manifest | undefined },
+  consumer: Versions,
   type: string,
   names: readonly string[],
   others: readonly string[],
@@ -31,6 +33,22 @@ export function possibleRenames(
     .flatMap((name) =>
       others.filter((other) => isRival(takers, takerOf(name), other)).map((other) => ({ name, other })),
     )
+}
+
+/**
+ * Returns the deployed handler that has replaced `name` for all types of its last version. Undefined if there is none, as
+ * after a rollback, or if several names have come or gone: the new one could then repeat the work of another old one.
+ */
+export function successorOf(consumers: readonly Versions[], name: string): string | undefined {
+  const successors = consumers.flatMap((consumer) => {
+    const last = consumer.manifests?.find((one) => subscribedHandlers([one]).includes(name))
+    return (typesIn(last, name) ?? []).map((type) => {
+      const before = subscribedHandlers(last ? [last] : [], type)
+      const [only, ...more] = possibleRenames(consumer, type, nextHandlers(consumer, type), before)
+      return only?.other === name && more.length === 0 ? only.name : undefined
+    })
+  })
+  return new Set(successors).size === 1 ? successors[0] : undefined
 }
 
 /**

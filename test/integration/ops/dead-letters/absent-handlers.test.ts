@@ -61,6 +61,27 @@ describe('a consumer that is rolled back after its new handler has thrown', () =
     expect((await readStatus(system)).consumers).toMatchObject([{ deadLetters: { visible: 1 } }])
   })
 
+  it('if a new name has replaced the handler, the command of `status` moves its events there, in order', async () => {
+    const { shop } = await rollBack()
+    const system = shop.redeploy([PAY, ['placed', 'book']])
+    await shop.play('placed')
+    expect(await heldIn(system)).toMatchObject([{ command: 'redrive --handler c/stock --as c/book' }])
+
+    await shop.redrive({ select: { handler: 'c/stock' }, as: 'c/book' }, system)
+    expect(shop.done.filter((one) => one.startsWith('book'))).toEqual(['book 1', 'book 2', 'book 3', 'book 4'])
+  })
+
+  it.each<[string, Spec[]]>([
+    ['two new handlers', [PAY, ['placed', 'book'], ['placed', 'pack']]],
+    ['one new handler in place of two', [['placed', 'book']]],
+    ['a new handler of another type', [PAY, ['paid', 'book']]],
+  ])('`status` guesses no new name from %s', async (_, next) => {
+    const { shop } = await rollBack()
+    const system = shop.redeploy(next)
+    await shop.play('placed')
+    expect(await heldIn(system)).toMatchObject([{ command: 'redrive --handler c/stock --set-aside' }])
+  })
+
   it('runs the dead letters in order after the roll-forward', async () => {
     const { shop, setAside } = await rollBack()
     await setAside()
@@ -169,7 +190,9 @@ describe('a worker that is rolled back after its new handler has thrown', () => 
     expect(await run.act({ select, as: 'shop/book' })).toMatchObject({ done: 0, kept: 1 })
 
     await run.deploy('pay', 'book')
-    expect(await run.act({ select, as: 'shop/book' })).toMatchObject({ done: 1 })
+    expect(await heldIn(run.world.system)).toMatchObject([{ command: 'redrive --handler shop/stock --as shop/book' }])
+    const { done, unchecked } = await run.act({ select, as: 'shop/book' })
+    expect({ done, unchecked }).toEqual({ done: 1, unchecked: undefined })
     expect(run.done).toContain('book 1')
   })
 
