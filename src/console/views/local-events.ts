@@ -108,11 +108,11 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const line = lineOf(row)
     const results = own.map((one) => describeWithRuns(one, () => dev.runs(row.id)))
     const unstarted = unstartedHandlers(files, row.type, own).map(() => UNSTARTED)
-    const isAwaited = awaited.length > 0
+    const hasUnstarted = unstarted.length > 0
     const handlers = own.length > 0 ? [...results, ...unstarted] : []
 
     const worst = unhandled.has(row.id) ? 'unhandled' : worstOf(handlers)?.stateName
-    const stateName = worst ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
+    const stateName = worst ?? (hasUnstarted && line.stateName === 'relayed' ? 'not started' : line.stateName)
     const failure = failureOf(results, stateName)
     const progress = progressOf(stateName, handlers)
     return {
