@@ -72,10 +72,14 @@ it.each(RUNNERS)(
       const hasStored = (versions: number): boolean =>
         (runner === 'worker' ? site.outbox : site.ledger).items().filter((item) => 'outline' in item).length >= versions
       // A handler owes nothing until its version has stored its handlers.
-      for (const [n, version] of [OLDER, NEWER].entries()) {
-        site.deploy(version)
-        for (; !hasStored(n + 1); await site.pass(15_000)) write(site)
-      }
+      for (const [n, version] of [OLDER, NEWER].entries())
+        for (let tries = 0; !hasStored(n + 1); tries++) {
+          expect(tries, 'the version has never stored its handlers').toBeLessThan(200)
+          // Frozen workers survive a deployment, and may leave no place for a new one.
+          site.deploy(version)
+          write(site)
+          await site.pass(15_000)
+        }
 
       const script = [...acts]
       site.act = async ({ process }) => {
