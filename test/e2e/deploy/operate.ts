@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SOURCE } from '../../../examples/shop/src/events.ts'
+import { PAYMENT_MS } from '../../../examples/shop/src/payment.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary, VerifyResult } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
@@ -11,6 +12,8 @@ import { deleteShopItem, expectEffects, output, putShopItem, requestMails, resou
 import { eventually, untilQueueHasChanged } from './shell.ts'
 
 const MAILS = 100
+/** The longest time from disabling the mapping to the purge. */
+const PURGE_MS = 90_000
 const HANDLER = 'shop/send-confirmation'
 const REDRIVE = ['redrive', '--all', '--yes', '--by', 'ann']
 /** Every mail of the order `bulk`, asked for that many times. */
@@ -61,6 +64,7 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
 /** The consumer stands still, and somebody purges its queue with three mails of this order. */
 async function purgeMails(order: string, group?: string): Promise<void> {
   const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
+  await untilNoTimerIsNear()
   await whileDisabled(UUID, async () => {
     await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`], systemClock, group)
     await eventually('the events to be relayed', async () => {
@@ -70,6 +74,16 @@ async function purgeMails(order: string, group?: string): Promise<void> {
     await new SQSClient(TIME_LIMITS).send(new PurgeQueueCommand({ QueueUrl }))
     await untilQueueHasChanged()
   })
+}
+
+/** The timer of an unpaid order would be purged with the mails. */
+async function untilNoTimerIsNear(): Promise<void> {
+  const isQuiet = async (): Promise<boolean> => {
+    const { waiting, pending, consumers } = (await outbox<OutboxStatus>('status')).json
+    const isEmpty = pending.count === 0 && consumers.every(({ queue }) => queue.visible + queue.inFlight === 0)
+    return isEmpty && (waiting.nextAt ?? Infinity) > systemClock.now() + PURGE_MS
+  }
+  await eventually('the timers that are nearly due', isQuiet, PAYMENT_MS / 1000)
 }
 
 /** A redrive reads much before it changes anything. So these kills are at its first two sends. */

@@ -17,6 +17,9 @@ export const ROLES = [
 ] as const
 export type Role = (typeof ROLES)[number]
 
+/** Whether the role runs a renamed handler, in two versions side by side. */
+export const hasVersions = (role: Role): boolean => role === 'worker' || role === 'consumer-plain'
+
 export type HandlerName =
   | `main/${'apply' | 'notify'}`
   | `side/${'mirror' | 'echo'}`

@@ -6,7 +6,7 @@ import type { Clock } from '../../../src/base/clock.ts'
 import type { ProcessFunction } from '../../../src/testing/index.ts'
 import type { Runner } from '../../../src/testing/lambda/function.ts'
 import type { FaultLayer } from './faults/fault-layer.ts'
-import type { Role, Version } from './plan.ts'
+import { hasVersions, type Role, type Version } from './plan.ts'
 import type { Call, Invoke, MethodName, Methods, Reply } from './worker/main.ts'
 import type { Assignment } from './worker/process-context.ts'
 
@@ -153,8 +153,9 @@ export function createCrew({ spares, layer, clock, nextSkew, nextVersion, common
     thawed: async (): Promise<void> => {
       while (frozen.size + leaving.size > 0) await Promise.all([...frozen.values(), ...leaving])
     },
-    killOldVersion: (): void => {
-      for (const { version, kill } of members) if (version === 'old') kill()
+    /** Completes the rename as a deployment does. The version that starts last counts as the deployed one. */
+    restartVersioned: (): void => {
+      for (const { role, kill } of members) if (hasVersions(role)) kill()
     },
     disband: (): void => {
       for (const { kill } of members) kill()

@@ -15,6 +15,7 @@ import {
   ACTS,
   EFFECTS_TABLE,
   FUNCTION_MS,
+  hasVersions,
   QUEUES,
   type QueueName,
   type Role,
@@ -73,7 +74,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
   let isFixed = false
   const lastVersions = new Map<Role, Version>()
   const nextVersion = (role: Role): Version => {
-    const isCanary = !isFixed && (role === 'worker' || role === 'consumer-plain')
+    const isCanary = !isFixed && hasVersions(role)
     const version = isCanary && lastVersions.get(role) !== 'old' ? 'old' : 'new'
     lastVersions.set(role, version)
     return version
@@ -209,7 +210,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     /** Fixes every cause of failure, and the clocks of new processes. It also completes the rename. */
     fix: (): void => {
       isFixed = true
-      crew.killOldVersion()
+      crew.restartVersioned()
       limitSide(1_048_576)
       writeFileSync(fixed, '')
     },

@@ -20,8 +20,7 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
       world.deployed.hasLoose = true
     },
     () => runCommand(world, { do: 'redrive --as' }),
-    () => runCommand(world, { do: 'redrive', target: { all: true } }),
-    () => redriveRestored(world),
+    () => redriveAll(world),
     world.settle,
     () => checkEnd(world),
   ]
@@ -30,13 +29,14 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
 }
 
 /** `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then. */
-async function redriveRestored(world: World): Promise<void> {
+async function redriveAll(world: World): Promise<void> {
   const kept: RedriveOutcome[] = []
   const onOutcome = (one: RedriveOutcome): void => {
     if (one.outcome === 'kept' && one.note?.endsWith("since the consumer's last message, redrive by id")) kept.push(one)
   }
   const select = { handler: world.handlerOf('loose') }
   await world.operate((system) => redrive(system, { select, by: 'me', dryRun: true, onOutcome }))
+  await runCommand(world, { do: 'redrive', target: { all: true } })
   for (const { id } of kept) {
     const event = world.record.written.findIndex((one) => one.id === id)
     await runCommand(world, { do: 'redrive', target: { event, lane: 'loose' } })

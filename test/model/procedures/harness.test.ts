@@ -31,7 +31,7 @@ it('a handler cannot write follow-up events unless the constructs give it the ou
 })
 
 it('a command cannot get a flag that its section lacks', async () => {
-  const page = await openShop(1).read('guides/changes.md#check-the-result', { verify: 'verify --repair' })
+  const page = await openShop(1).read('guides/changes.md#check-the-result', { verify: 'verify --made-up' })
   await expect(page.next('verify')).rejects.toThrow('lacks')
 })
 

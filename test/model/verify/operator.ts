@@ -7,13 +7,13 @@ import { type OutboxSystem, replay, type VerifyResult, verify } from '../../../s
 const [TEXT, FLAG] = [{ type: 'string' }, { type: 'boolean' }] as const
 const FLAGS = {
   ...{ 'after-seconds': TEXT, reason: TEXT, source: TEXT, group: TEXT, from: TEXT },
-  ...{ repair: FLAG, accept: FLAG, again: FLAG, yes: FLAG },
+  ...{ repair: FLAG, accept: FLAG, again: FLAG, yes: FLAG, 'out-of-order': FLAG },
   handler: { type: 'string', multiple: true },
 } as const
 
 /**
- * An operator who types a command, and then each one that it prints, once. She adds `--yes` to a repair when it says so.
- * Returns the groups that the repairs which she has run have warned of.
+ * An operator who types a command, and then each one that it prints, once. She adds `--yes` and `--out-of-order` to a repair when it
+ * says so. Returns the groups that the repairs which she has run have warned of.
  */
 export async function followAdvice(system: OutboxSystem, first: string): Promise<readonly string[]> {
   const warned: string[] = []
@@ -23,6 +23,11 @@ export async function followAdvice(system: OutboxSystem, first: string): Promise
     const { text, result } = await type(system, line)
     for (const [, printed = ''] of text.matchAll(/^ +dynamodb-outbox (.*)$/gm)) lines.add(printed)
     if (line.includes('--repair') && text.includes('Add --yes to do it.')) lines.add(`${line} --yes`)
+    const { unrepaired, notResent } = result?.planned ?? result ?? {}
+    if ((unrepaired?.overtaken ?? notResent?.overtaken) !== undefined) {
+      expect(text).toContain('add --out-of-order')
+      lines.add(`${line} --out-of-order`)
+    }
     if (result?.repaired === undefined) continue
     const groups = (result.overtaken ?? []).map(({ group }) => group)
     for (const group of groups) expect(text).toContain(`In group ${group} of shop`)
@@ -53,7 +58,8 @@ async function type(system: OutboxSystem, line: string): Promise<{ text: string;
     return { text: '' }
   }
   const afterSeconds = Number(values['after-seconds'] ?? 21_600)
-  const act = values.repair ? { repair: who, dryRun: !yes, perSecond: 1000 } : values.accept && yes && { accept: who }
+  const repair = { repair: who, dryRun: !yes, perSecond: 1000, outOfOrder: values['out-of-order'] ?? false }
+  const act = values.repair ? repair : values.accept && yes && { accept: who }
   const result = await verify(system, { onEstimate: () => true, afterSeconds, ...act })
   const action = values.repair ? 'repair' : values.accept ? 'accept' : undefined
   const asked = { action, afterSeconds, flags: { 'after-seconds': values['after-seconds'] } } as const

@@ -25,6 +25,13 @@ export async function play({ first, steps }: Plan): Promise<number> {
 
   await take(world, { do: 'fix' })
   world.deploy([EVERY_HANDLER])
+  // As "Roll back" in docs/guides/changes.md says. The handler is awaited until the consumer has run with it again.
+  const force = [...world.record.values()].some((entry) => HANDLERS.some((name) => world.wasRolledBack(name, entry)))
+  if (force) {
+    world.route(['a'])
+    await world.write({ type: 'a', group: undefined, handler: 'ship', handlerFault: undefined })
+    await run(world)
+  }
   const ended = [...world.record.values()].flatMap((entry) =>
     [...entry.outcomes]
       .filter(([name, outcome]) => outcome !== 'waits' && !letters.get(entry.id)?.has(name))
@@ -32,7 +39,7 @@ export async function play({ first, steps }: Plan): Promise<number> {
   )
   // An event that only a backfill has brought is owed to the newest version, which the first repair changes.
   for (const _ of [1, 2]) {
-    await verify(world.system, { ...AGREE, repair: WHO, perSecond: 1000 })
+    await verify(world.system, { ...AGREE, repair: WHO, force, outOfOrder: true, perSecond: 1000 })
     await settle(world)
   }
   for (const { entry, name, runs } of ended)

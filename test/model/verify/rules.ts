@@ -5,17 +5,23 @@ import type { World } from './world.ts'
 /** What `dead-letters` lists, by event and handler. */
 export type Letters = ReadonlyMap<string, ReadonlyMap<string, 'rests' | 'expects a message'>>
 
-export function checkNoFalseReport({ entryOf }: World, { events }: VerifyResult, letters: Letters): void {
+export function checkNoFalseReport(
+  { entryOf, wasRolledBack }: World,
+  { events }: VerifyResult,
+  letters: Letters,
+): void {
   for (const { id, handlers } of events) {
     const entry = entryOf(id)
     const listed = letters.get(id)
-    const isHarmed = entry.wasPurged || entry.versions.size > 1 || listed !== undefined
+    const names = handlers.map((handler) => handler.slice('c/'.length))
+    const missed = names.filter((name) => wasRolledBack(name, entry))
+    const isHarmed = entry.wasPurged || entry.versions.size > 1 || listed !== undefined || missed.length > 0
     expect(isHarmed, `${id} is reported, but nothing has happened to it`).toBe(true)
-    for (const name of handlers.map((handler) => handler.slice('c/'.length))) {
+    for (const name of names) {
       const outcome = entry.outcomes.get(name)
       const isOpen = listed?.has(name) ? listed.get(name) !== 'rests' : outcome === undefined || outcome === 'waits'
       expect(isOpen, `${name} of ${id} is reported, but has ended: ${outcome}`).toBe(true)
-      const mayOwe = entry.asked.has(name) || entry.owed.size === 0
+      const mayOwe = entry.asked.has(name) || entry.owed.size === 0 || missed.includes(name)
       expect(mayOwe, `${name} of ${id} is reported, but no version with it has seen the event`).toBe(true)
     }
   }

@@ -18,6 +18,7 @@ import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
+import { HOUR } from '../../support/durations.ts'
 import { fastClient } from '../../support/services/fast-client.ts'
 import { silent } from '../simulator/simulator.ts'
 import { sqsRecord } from '../simulator/sqs-record.ts'
@@ -32,6 +33,8 @@ export type Entry = {
   readonly id: string
   readonly type: string
   readonly group: string | undefined
+  /** When it was last received, or else written. */
+  seenAt: number
   readonly handlerFaults: Map<string, NonNullable<Written['handlerFault']>>
   /** The handlers in which it has become a dead letter. */
   readonly died: Set<string>
@@ -151,6 +154,17 @@ export function openWorld(first: number, { isSlow = false } = {}) {
   let routed: readonly string[] = ['a', 'b']
   let turns = 0
   const handles = new Set<string>()
+  /** When each version has received its first message, and its last. */
+  const lives = new Map<number, { readonly first: number; readonly last: number }>()
+
+  /** Whether the handler ran before the event was received, and a version without it has outlived its first run by two hours. */
+  const wasRolledBack = (name: string, { type, seenAt }: Entry): boolean => {
+    const { own = [], others = [] } = Object.groupBy(lives, ([version]) =>
+      VERSIONS[version]?.[name] === type ? 'own' : 'others',
+    )
+    const from = Math.min(...own.map(([, { first }]) => first))
+    return from <= seenAt && others.some(([, { first, last }]) => first < from && last > from + 2 * HOUR)
+  }
 
   /** One message at a time, so that the model knows which version has seen which. */
   const deliver = async (): Promise<boolean> => {
@@ -163,6 +177,8 @@ export function openWorld(first: number, { isSlow = false } = {}) {
     const own = Object.entries(VERSIONS[version] ?? {}).flatMap(([name, type]) => (type === entry.type ? [name] : []))
     takers = named === undefined ? own : []
     entry.versions.add(version)
+    entry.seenAt = now
+    lives.set(version, { first: lives.get(version)?.first ?? now, last: now })
     for (const name of [
       ...(named ?? []).map((one) => one.slice('c/'.length)),
       ...((named?.includes('c/-') ?? true) ? own : []),
@@ -193,6 +209,7 @@ export function openWorld(first: number, { isSlow = false } = {}) {
     finished,
     now: clock.now,
     entryOf,
+    wasRolledBack,
     deliver,
     purge,
     skip: (ms: number): void => {
@@ -213,6 +230,7 @@ export function openWorld(first: number, { isSlow = false } = {}) {
         id,
         type,
         group,
+        seenAt: now,
         handlerFaults,
         died: new Set(),
         ...sets,

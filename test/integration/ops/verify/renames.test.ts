@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
+import { discard, replay, showEvent, verify } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
-import { asks, refused } from '../../../support/faults/wire.ts'
+import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true, ...ANN }
@@ -68,6 +68,29 @@ it('`verify` advises against a repair if an event failed under one name, and was
     unaccounted: 1,
     notes: [note('pay', 'charge'), expect.stringContaining('accept them: a repair would run them twice')],
   })
+})
+
+it('`discard` by id ends the report of an event that the old name claimed just before a crash', async () => {
+  const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
+  shop.failOnly('mail 1')
+  await shop.order([1])
+  shop.fix()
+  shop.deploy({ names: ['charge', 'mail'] })
+  shop.consumer.once(
+    asks('BatchExecuteStatement', 'c/charge'),
+    followedBy(() => {
+      void shop.crash()
+      shop.deploy()
+    }),
+  )
+  await shop.run(2 * HOUR)
+  expect(shop.done).toEqual(['pay 1', 'mail 1'])
+  const { events, notes } = await check(shop)
+  expect(notes).toContainEqual(note('pay', 'charge'))
+
+  const select = { ids: events.map(({ id }) => id), handler: 'c/charge' }
+  expect(await discard(shop.system, { select, retrying: true, reason: 'renamed', ...ANN })).toMatchObject({ done: 1 })
+  expect(await check(shop)).toMatchObject({ ok: true, unaccounted: 0 })
 })
 
 it('`verify` and `replay` notice a rename although a handler of another type keeps the old name', async () => {
