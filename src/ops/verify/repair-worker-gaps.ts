@@ -10,6 +10,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { returnRowToWorker } from '../store/dynamo-row-changes.ts'
 import type { CheckedSystem } from '../system.ts'
+import { isReplayable } from '../wiring/replayable.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
 import { skippedAmong } from '../wiring/workers.ts'
 import { CONCURRENT_READS } from './look-up.ts'
@@ -71,7 +72,7 @@ export function createGapRepair(system: CheckedSystem, options: Repair): GapRepa
   const decide = async (gap: WorkerGap, handlers: readonly string[]): Promise<Outcome> => {
     if (handlers.length === 0) return 'removed'
 
-    const runOnce = handlers.filter((name) => !isReplayable(gap, name))
+    const runOnce = handlers.filter((name) => !isReplayable({ lastRun: gap.worker.nextVersion }, name))
     for (const name of runOnce) mayRepeat.set(name, (mayRepeat.get(name) ?? 0) + 1)
 
     const ofEarlierEvent = keptGroups.get(gap.row.pk)
@@ -128,10 +129,6 @@ export function createGapRepair(system: CheckedSystem, options: Repair): GapRepa
           ]),
     ],
   }
-}
-
-function isReplayable({ worker }: WorkerGap, handler: string): boolean {
-  return worker.nextVersion?.handlers.some((one) => `${worker.name}/${one.name}` === handler && one.replayable) === true
 }
 
 /**

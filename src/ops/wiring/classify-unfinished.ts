@@ -54,7 +54,7 @@ export function classifyUnfinished(
   const handlers = namesOf(open).sort()
   if (times.isOvertaken) return { status: 'unaccounted', handlers, blocks: false }
 
-  const isPaused = waitsForPause(handlers.length === 0 ? consumer.names : handlers, open, consumer, times)
+  const isPaused = isExplainedByPause(handlers.length === 0 ? consumer.names : handlers, open, consumer, times)
   const notOverdue = open.filter((record) => times.now < (expectedAt(record) ?? 0) + times.afterMs)
   const isRunOnSchedule = notOverdue.some(({ row }) => isActive(row))
   if (isPaused || isRunOnSchedule) return { status: 'waiting', handlers, blocks: true }
@@ -68,7 +68,7 @@ export function classifyUnfinished(
  * Whether a pause of one of these handlers or consumers (`names`) explains why the event's message is still queued. The
  * pause must be active, or have ended within the grace period, which gives the consumer time to work off its backlog.
  */
-export function waitsForPause(
+export function isExplainedByPause(
   names: readonly string[],
   open: readonly HandlerRecord[],
   consumer: ConsumerHistory,

@@ -13,7 +13,7 @@ export function continues(consumers: Consumers, handler: string): boolean {
   return consumers.some((one) => (one.continues ?? (one.lastRun && continuingHandlers(one.lastRun)))?.includes(handler))
 }
 
-/** Whether the hold of `member` can park events of `handler`. A ledger can still store a hold that is not shared, which covers only one name. */
+/** Whether the hold of `member` can park events of `handler`. A hold that is not shared covers only one name. */
 export function covers(
   member: { readonly name: string; readonly hold?: string | undefined },
   handler: string,
