@@ -99,6 +99,23 @@ it("the test kit's `runHandler` applies the handler's commit, and returns the co
   expect(await aws.dynamo.send(new ScanCommand({ TableName: aws.outboxTable }))).toMatchObject({ Count: 2 })
 })
 
+it("the test kit's `runHandler` does not take a handler for a new name of the previous call's", async () => {
+  const { aws } = await start()
+  await aws.runHandler(
+    on('placed', 'first', () => {}),
+    { data: 1 },
+  )
+  const send = vi.spyOn(aws.dynamo, 'send')
+  await aws.runHandler(
+    on('placed', 'second', () => {}),
+    { data: 2 },
+  )
+
+  const requests = JSON.stringify(send.mock.calls.map(([{ input }]) => input))
+  expect(requests).toContain('/second')
+  expect(requests).not.toContain('/first')
+})
+
 it.each([
   ['no key', [], 'one or two keys'],
   ['two different types for one attribute', { keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],

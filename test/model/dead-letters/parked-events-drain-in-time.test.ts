@@ -27,24 +27,60 @@ it("a group's backlog drains at 100 events a minute or more after a redrive, des
   expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
 })
 
-it("repeated `retryLater` calls in a redriven group are slowed down to stay below SQS's maxReceiveCount", async () => {
-  const { shop, release } = await openHeld(12)
-  await pause(shop.system, { ...ANN, name: 'c/pay' })
-  shop.skip(MINUTE)
-  await release()
-  await shop.run(DAY)
-  const runs = new Map<unknown, number>()
-  shop.handle = ({ event: { key } }) => {
-    runs.set(key, (runs.get(key) ?? 0) + 1)
-    if (Number(runs.get(key)) < 90) throw retryLater({ seconds: 1 })
+it('a pause late in a long release delays it no longer than it would delay a new message', async () => {
+  const events = 400
+  const { shop, release } = await openHeld(events)
+  const told = new Set<unknown>()
+  shop.handle = async ({ event: { key } }) => {
+    if (told.has(key)) return
+    told.add(key)
+    const isLast = told.size === events
+    if (isLast) await pause(shop.system, { ...ANN, name: 'c/pay' })
+    throw retryLater({ seconds: isLast ? 60 : 1 })
   }
+  await release()
+  while (told.size < events) await shop.run(MINUTE)
+  await shop.run(2 * MINUTE)
+  expect(shop.done).toHaveLength(events - 1)
+
   await resume(shop.system, { name: 'c/pay' })
-  const before = shop.runs.length
-  await shop.run(6 * HOUR)
-  // The pause has already used about 230 of the message's 1,000 receives. If the backoff depended only on each event's
-  // own run count, the 12 events would use 1,068 more in half an hour.
-  expect(shop.runs.length - before).toBeGreaterThan(300)
-  expect(shop.runs.length - before).toBeLessThan(600)
+  await shop.run(6 * MINUTE)
+  expect(shop.done).toEqual(upTo(events).map((key) => `pay ${key}`))
+})
+
+describe('repeated `retryLater` calls in a redriven group', () => {
+  /** A pause uses about 230 of the message's 1,000 receives. The 12 events then need 1,068 more. */
+  async function openWaiting() {
+    const { shop, release } = await openHeld(12)
+    await pause(shop.system, { ...ANN, name: 'c/pay' })
+    shop.skip(MINUTE)
+    await release()
+    await shop.run(DAY)
+    const runs = new Map<unknown, number>()
+    shop.handle = ({ event: { key } }) => {
+      runs.set(key, (runs.get(key) ?? 0) + 1)
+      if (Number(runs.get(key)) < 90) throw retryLater({ seconds: 1 })
+    }
+    await resume(shop.system, { name: 'c/pay' })
+    return shop
+  }
+
+  it("are spread over new messages, to stay below SQS's maxReceiveCount", async () => {
+    const shop = await openWaiting()
+    await shop.run(6 * HOUR)
+    expect(shop.done).toEqual(upTo(12).map((key) => `pay ${key}`))
+    expect(shop.consumer.requests.filter(asks('SendMessage', `${shop.queue.url}"`)).length).toBeGreaterThan(5)
+  })
+
+  it('are slowed down instead if the role may not send to its own queue', async () => {
+    const shop = await openWaiting()
+    shop.consumer.always(asks('SendMessage', `${shop.queue.url}"`), refused('AccessDenied'))
+    const before = shop.runs.length
+    await shop.run(6 * HOUR)
+    // If the backoff depended only on each event's own run count, the events would use all receives in half an hour.
+    expect(shop.runs.length - before).toBeGreaterThan(300)
+    expect(shop.runs.length - before).toBeLessThan(600)
+  })
 })
 
 describe('a release that outlasts its message', () => {

@@ -88,6 +88,7 @@ export function openDeployments(kind: (typeof RECEIVERS)[number]) {
   const done: string[] = []
   const failing = new Set<string>()
   const retrying = new Set<string>()
+  const replayable = new Set<string>()
   let written = 0
 
   const handler = (name: string) => {
@@ -96,7 +97,7 @@ export function openDeployments(kind: (typeof RECEIVERS)[number]) {
       if (retrying.has(`${name} ${key}`)) throw new Error('down')
       done.push(`${name} ${key}`)
     }
-    return on('order.placed', name, handle, { maxAttempts: 100 })
+    return on('order.placed', name, handle, { maxAttempts: 100, replayable: replayable.has(name) })
   }
   const write = (group = 'g') => receiver.write({ key: String(++written), group })
   const order = async (group?: string, thenMs = MINUTE): Promise<void> => {
@@ -112,6 +113,8 @@ export function openDeployments(kind: (typeof RECEIVERS)[number]) {
     ...receiver,
     failing,
     retrying,
+    /** The next deployment declares these handlers `replayable`. */
+    replayable,
     write,
     order,
     deploy: (...names: readonly string[]) => receiver.deploy([...names.map(handler), on('ping', 'ping', () => {})]),

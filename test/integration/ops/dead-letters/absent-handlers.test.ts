@@ -35,6 +35,14 @@ describe('a consumer that is rolled back after its new handler has thrown', () =
     expect(await shop.redrive({ select: { ids: [shop.id(1)] } }, system)).toMatchObject({ done: 0, kept: 1 })
   })
 
+  it('`redrive` also keeps them if the name is deployed, but for another type', async () => {
+    const { shop } = await rollBack()
+    const { consumers, ...rest } = shop.redeploy([PAY, ['paid', 'stock']])
+    const takes = { 'c/pay': ['placed'], 'c/stock': ['paid'] }
+    const system = { ...rest, consumers: consumers.map((one) => ({ ...one, takes })) }
+    expect(await shop.redrive({}, system)).toMatchObject({ done: 0, kept: 5 })
+  })
+
   it('goes by the version that ran last if the deployment lists no handlers, unless you give ids', async () => {
     const { shop } = await rollBack()
     await shop.write('placed', 'other')

@@ -150,6 +150,17 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect(app.doneBy('stock')).toEqual([2, 5, 3, 4])
     })
 
+    it.each([
+      ['stock', { repaired: 2 }],
+      ['pay', { repaired: 0, unrepaired: { 'may-repeat': 2 } }],
+    ])('needs no flag only if the handler that is back is `replayable`: here %s is', async (name, expected) => {
+      const app = await rollBack()
+      app.replayable.add(name)
+      await app.deploy('pay', 'stock')
+      await app.order()
+      expect(await app.verify(REPAIR)).toMatchObject(expected)
+    })
+
     it('keeps the missed events behind an overtaken one too', async () => {
       const app = await rollBack()
       for (const names of [['pay', 'stock'], ['pay']]) {
