@@ -1,10 +1,12 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
 import { createConsumer, createLedger, createSqsQueue, type HandleFunction, on } from '../../../src/consumer/index.ts'
+import { versionsOfQueue } from '../../../src/consumer/versions.ts'
 import { runningVersionOf } from '../../../src/handler/define/manifest.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { createRelay, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'
 import { sqsRecord } from '../../../src/testing/index.ts'
+import { queueArn } from '../../../src/testing/lambda-events.ts'
 import { createClients } from './clients.ts'
 import type { Engine } from './engine.ts'
 import { chunks, type Item, streamBatch, TYPE } from './events.ts'
@@ -62,7 +64,7 @@ export function openSteps({ engine, stub }: Services, tables: { readonly outbox:
       if (relayed !== (expected ?? relayed)) throw new Error(`${relayed} of ${expected} rows were swept`)
       return { ...step, relayed }
     },
-    /** In a process that has stored its manifest. That write comes once an hour, and not with an event. */
+    /** In a process that has stored its manifest and its version. Those writes do not come with an event. */
     consume: async (rows: readonly Item[], name: string, handle: HandleFunction) => {
       const options = {
         name,
@@ -71,7 +73,12 @@ export function openSteps({ engine, stub }: Services, tables: { readonly outbox:
         handlers: [on(TYPE, 'handle', handle)],
         logger: silent,
       }
-      await options.ledger.noteManifest?.({ ...runningVersionOf(options), queueUrl })
+      const running = runningVersionOf(options)
+      await options.ledger.noteManifest?.({ ...running, queueUrl })
+      const delivery = { record: {}, queueArn: queueArn('queue.fifo'), isMapped: false, isFromTest: true }
+      const versions = versionsOfQueue({ ledger: options.ledger, registry: { ...options, ...running } }, delivery)
+      await versions.list()
+      await versions.writing()
       const consumer = createConsumer(options)
       return measured(async () => {
         for (const batch of chunks(rows, CONSUMER_BATCH))

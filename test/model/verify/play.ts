@@ -37,9 +37,11 @@ export async function play({ first, steps }: Plan): Promise<number> {
       .filter(([name, outcome]) => outcome !== 'waits' && !letters.get(entry.id)?.has(name))
       .map(([name]) => ({ entry, name, runs: entry.runs.filter((one) => one === name).length })),
   )
-  // An event that only a backfill has brought is owed to the newest version, which the first repair changes.
-  for (const _ of [1, 2]) {
-    await verify(world.system, { ...AGREE, repair: WHO, force, outOfOrder: true, perSecond: 1000 })
+  // The default repair comes first. An event that only a backfill has brought is owed to the newest version, which the
+  // first repair that sends anything changes.
+  const insisting = { force, outOfOrder: true }
+  for (const flags of [{}, insisting, insisting]) {
+    await verify(world.system, { ...AGREE, repair: WHO, ...flags, perSecond: 1000 })
     await settle(world)
   }
   for (const { entry, name, runs } of ended)

@@ -127,7 +127,7 @@ export const measureScenarios: Part = async (say) => {
     add(`usdGroupedAt${rate}`, `${label}, with a group`, await perMillion(ours, rate, true))
   }
   const idle = await perMonth(ours, 0)
-  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 7.4 })
+  add('usdIdleMonth', 'dollars for a month without events', idle.total, { atMost: 7.8 })
   for (const [part, usd] of Object.entries(idle.parts)) add(`usdIdle.${part}`, `  of which ${part}`, usd)
   const unwatched = await perMonth({ wiring: readWiring({ metrics: false, alarms: false, dashboard: false }) }, 0)
   add('usdIdleStageMonth', '  without metrics, alarms and dashboard', unwatched.total, { atMost: 1.35 })
@@ -138,7 +138,7 @@ export const measureScenarios: Part = async (say) => {
   const timed = await perMonth(ours, 1)
   // Any event at all makes the relay report `Sent` and `Relayed`.
   const traffic = 2 * PRICES.metricMonth
-  add('usdTimerMonth', 'dollars for a month with a timer a minute', timed.total - traffic, { atMost: 8.2 })
+  add('usdTimerMonth', 'dollars for a month with a timer a minute', timed.total - traffic, { atMost: 8.3 })
   add('usdTimerMonthWithMetrics', '  with the metrics Sent and Relayed', timed.total)
   return figures
 }

@@ -22,14 +22,21 @@ const CYCLE_MS = 5 * MINUTE
 /** The virtual time between two healthy events. */
 const EVENT_GAP_MS = 7300
 
-/** The requests for each event, while a worker handles a backlog of 50 groups with ten events each. */
-export function healthyWorker(): Promise<number> {
-  return play(async ({ write, sleep, start, seen }) => {
+/** The latencies decide which statements share a request, so single runs differ by more than 1 %. */
+const SEEDS = 20
+
+/** The mean number of requests for each event, while a worker handles a backlog of 50 groups with ten events each. */
+export async function healthyWorker(): Promise<number> {
+  const handleBacklog = async ({ write, sleep, start, seen }: Site): Promise<number> => {
     for (const n of upTo(500)) await write(`g${n % 50}`, 'handled')
     start()
     while (seen.waits.length < 500) await sleep(10)
     return seen.requests / 500
-  })
+  }
+
+  let sum = 0
+  for (const n of upTo(SEEDS)) sum += await play(handleBacklog, String(n))
+  return sum / SEEDS
 }
 
 /** One worker beside groups of two events that cannot go on: one idle cycle, and one with an event every 7.3 s. */
@@ -52,8 +59,8 @@ export function besideWaitingGroups(
   })
 }
 
-async function play<Result>(scenario: (site: Site) => Promise<Result>): Promise<Result> {
-  const { clock, scheduler, tables, clients } = createCloud({ queues: [] })
+async function play<Result>(scenario: (site: Site) => Promise<Result>, seed?: string): Promise<Result> {
+  const { clock, scheduler, tables, clients } = createCloud({ queues: [] }, undefined, seed)
   const table = { tableName: tables.outboxTable, clock }
   const outbox = createOutbox({ ...table, client: clients().dynamo, delivery: 'worker' })
   const seen: Site['seen'] = { requests: 0, waits: [] }
