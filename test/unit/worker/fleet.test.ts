@@ -121,10 +121,12 @@ it('`claim` returns its events without first going through a long group that it 
 
 it('a poll of a long shard sends no start key outside its key condition after the clock has stepped back', async () => {
   const kit = openWiredWorkers()
-  for (let n = 0; n < 800; n += 1) {
-    if (n === 780) await kit.pass(MINUTE)
+  // The first poll reads ahead through the older events. The newer ones are too recent for that, and keep the shard long.
+  for (let n = 0; n < 1100; n += 1) {
+    if (n === 550) await kit.pass(1000)
     await kit.write({ group: 'g', data: n })
   }
+  await kit.pass(4500)
   let stepMs = 0
   const clock = { ...kit.clock, now: () => kit.clock.now() - stepMs }
   const claimer = createClaimer({ ...kit.wired(), clock, consumer: 'shop', handler: 'h' })

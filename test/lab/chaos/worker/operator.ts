@@ -40,18 +40,11 @@ export async function redrive(processContext: ProcessContext, share: number): Pr
   if (ids.length > 0) await ops.redrive(system, { select: { ids }, by, outOfOrder: true })
 }
 
-/** The last step of "Rename a handler" in docs/guides/changes.md, and "After a rename" in docs/operate/lost-events.md. */
+/** The last step of "Rename a handler" in docs/guides/changes.md. */
 export async function discardOldNames(processContext: ProcessContext): Promise<void> {
-  const system = systemOf(processContext)
-  const discard = (select: ops.Selection) => ops.discard(system, { select, retrying: true, by, reason: 'renamed' })
-  const oldNames = Array.from(RENAMED, (handler) => nameIn('old', handler))
-  for (const handler of oldNames) await discard({ handler })
-
-  // A claim that ended in a crash is not listed as a retry, so only `verify` finds it.
-  const { events } = await ops.verify(system, { afterSeconds: 0, onEstimate: () => true })
-  for (const handler of oldNames) {
-    const ids = events.flatMap(({ id, handlers }) => (handlers.includes(handler) ? id : []))
-    if (ids.length > 0) await discard({ ids, handler })
+  for (const handler of RENAMED) {
+    const select = { handler: nameIn('old', handler) }
+    await ops.discard(systemOf(processContext), { select, retrying: true, by, reason: 'renamed' })
   }
 }
 
