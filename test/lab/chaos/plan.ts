@@ -53,7 +53,8 @@ export const VERSIONS = ['old', 'new'] as const
 export type Version = (typeof VERSIONS)[number]
 export const nameIn = (version: Version, handler: string): string =>
   RENAMED.has(handler) ? `${handler}-${version}` : handler
-export const isRenamed = (name: string): boolean => RENAMED.has(name.replace(/-(old|new)$/, ''))
+export const withoutVersion = (name: string): string => name.replace(/-(old|new)$/, '')
+export const isRenamed = (name: string): boolean => RENAMED.has(withoutVersion(name))
 
 /** The keys and groups of the events that only a retry or the sweeper can send begin with this. */
 export const RETRIED = 'retried-'

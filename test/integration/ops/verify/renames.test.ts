@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { discard, replay, showEvent, verify } from '../../../../src/ops/index.ts'
+import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
@@ -70,27 +70,45 @@ it('`verify` advises against a repair if an event failed under one name, and was
   })
 })
 
-it('`discard` by id ends the report of an event that the old name claimed just before a crash', async () => {
+/** `charge` claims an event, its process crashes, and `pay` is deployed. The message then leaves the queue. */
+async function crashAfterClaim(shop: WiredShop, meanwhile: () => unknown = () => {}): Promise<void> {
+  shop.deploy({ names: ['charge', 'mail'] })
+  const crash = (): void => {
+    void shop.crash()
+    shop.deploy()
+    meanwhile()
+  }
+  shop.consumer.once(asks('BatchExecuteStatement', 'c/charge'), followedBy(crash))
+  await shop.run(2 * HOUR)
+}
+
+it('`verify` accepts a claim that a crash has left, if the other name had finished the event', async () => {
   const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
   shop.failOnly('mail 1')
   await shop.order([1])
   shop.fix()
-  shop.deploy({ names: ['charge', 'mail'] })
-  shop.consumer.once(
-    asks('BatchExecuteStatement', 'c/charge'),
-    followedBy(() => {
-      void shop.crash()
-      shop.deploy()
-    }),
-  )
-  await shop.run(2 * HOUR)
+  await crashAfterClaim(shop)
   expect(shop.done).toEqual(['pay 1', 'mail 1'])
-  const { events, notes } = await check(shop)
-  expect(notes).toContainEqual(note('pay', 'charge'))
-
-  const select = { ids: events.map(({ id }) => id), handler: 'c/charge' }
-  expect(await discard(shop.system, { select, retrying: true, reason: 'renamed', ...ANN })).toMatchObject({ done: 1 })
+  expect(shop.rows.items().find(({ sk }) => sk?.S === 'c/charge')?.['status']).toEqual({ S: 'running' })
   expect(await check(shop)).toMatchObject({ ok: true, unaccounted: 0 })
+})
+
+it('`verify` reports such a claim if no name has finished the event, and its message is lost', async () => {
+  const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
+  shop.fix()
+  await shop.order([0])
+  await shop.write({ key: '1' })
+  await crashAfterClaim(shop, () => shop.queue.purge())
+  expect((await check(shop)).events).toMatchObject([{ key: '1', handlers: expect.arrayContaining(['c/charge']) }])
+})
+
+it('`verify` reports the claim of a replay whose message is lost, although the other name had finished the event', async () => {
+  const shop = await runVersions('charge mail', 'pay mail')
+  shop.deploy({ names: ['charge', 'mail'] })
+  await shop.order([2])
+  await replay(shop.system, { events: [{ source: 'shop', key: '1' }], handlers: ['c/charge'], force: true, ...ANN })
+  await crashAfterClaim(shop, () => shop.queue.purge())
+  expect((await check(shop)).events).toMatchObject([{ key: '1', handlers: ['c/charge'] }])
 })
 
 it('`verify` and `replay` notice a rename although a handler of another type keeps the old name', async () => {

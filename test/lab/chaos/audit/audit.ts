@@ -10,7 +10,9 @@ import {
   nameIn,
   TYPES,
   VERSIONS,
+  type Version,
   WORKER_SOURCE,
+  withoutVersion,
 } from '../plan.ts'
 import type { Observations, StoredEntry, StoredRow } from './observations.ts'
 
@@ -314,7 +316,11 @@ function auditEnds({ rows, rowOf, entries, entryOf, left, givenUp }: Index, repo
   for (const { id, handler, status } of entries) {
     // A worker's dead letter is its outbox row. If the other name then finishes the event, this row only expires.
     const isLeftBehind = isRenamed(handler) && handler.startsWith(WORKER_SOURCE) && ['dead', 'failed'].includes(status)
-    if (status !== 'done' && !isLeftBehind) report('stuck', `${handler} is ${status}`, { id })
+    // So does a claim that a crash has left before the skip, if the other name then gets the message.
+    const isDoneIn = (version: Version): boolean =>
+      entryOf.get(nameOf({ handler: nameIn(version, withoutVersion(handler)), id }))?.status === 'done'
+    const isUnskipped = isRenamed(handler) && status === 'running' && VERSIONS.some(isDoneIn)
+    if (status !== 'done' && !isLeftBehind && !isUnskipped) report('stuck', `${handler} is ${status}`, { id })
     if (!rowOf.has(id)) report('stuck', `${handler} has an entry in the ledger, and it is not stored`, { id })
   }
   for (const [queue, messages] of Object.entries(left))
