@@ -108,7 +108,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
       const page: number = context.cursor?.page ?? 1
       const name = `${nameOf(event)}.${page}`
       const next = page < Number(event.data) && { page: page + 1, after: SECRET }
-      const follow = { source: 'mail', type: 'one', data: name }
+      const follow = { source: 'mail', type: 'one', key: name, data: name }
       return act(left.shift(), process, context, () =>
         count('fan', { key: name } as Event, context, { events: [follow], next }),
       )
