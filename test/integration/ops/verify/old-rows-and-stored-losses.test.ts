@@ -1,4 +1,9 @@
-import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import {
+  BatchExecuteStatementCommand,
+  type BatchExecuteStatementInput,
+  DeleteItemCommand,
+  UpdateItemCommand,
+} from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
@@ -100,11 +105,15 @@ it("`verify` restarts an event's six-hour grace period when the previous event o
   world.skip(DAY)
   await discard(world.system, ALL)
   world.skip(5 * HOUR)
-  // Make the consumer hang permanently just before it claims the third event.
+  // Make the consumer hang permanently just before it claims the third event. The same request may finish the second.
   const stopping = Promise.withResolvers<void>()
-  const send = (command: { readonly input: object }): Promise<unknown> => {
-    const text = JSON.stringify(command.input)
-    if (!text.includes(ids[2] ?? '') || !text.includes('"running"')) return world.system.dynamo.send(command as never)
+  const isThirdClaim = (statement: object): boolean =>
+    [ids[2] ?? '', '"running"'].every((part) => JSON.stringify(statement).includes(part))
+  const send = async (command: { readonly input: BatchExecuteStatementInput }): Promise<unknown> => {
+    const { Statements: all = [] } = command.input
+    if (!all.some(isThirdClaim)) return world.system.dynamo.send(command as never)
+    const Statements = all.filter((statement) => !isThirdClaim(statement))
+    if (Statements.length > 0) await world.system.dynamo.send(new BatchExecuteStatementCommand({ Statements }))
     stopping.resolve()
     return new Promise(() => {})
   }
