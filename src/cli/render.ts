@@ -116,8 +116,8 @@ function renderUnframed(head: Row, entry: TextEntry, width: number): string {
 
 /** Renders the entries as one table. Returns undefined if it would be wider than the terminal. */
 function renderEntryTable(head: Row, entries: readonly TextEntry[], width: number): string | undefined {
-  // Measuring a whole payload is slow. A text of this length fits only if most of its characters have no width.
-  if (entries.some(({ exact = '' }) => exact.length > 4 * width)) return undefined
+  // Measuring a whole payload is slow. A line of this length fits only if most of its characters have no width.
+  if (entries.some(({ exact = '' }) => exact.split('\n').some((line) => line.length > 4 * width))) return undefined
 
   const rows = entries.map(({ cells }) => cells)
   const sizes = naturalWidths(head, rows)

@@ -33,6 +33,12 @@ export async function runCommand(world: World, command: Command): Promise<void> 
   }
 }
 
+export async function redriveById(world: World, handler: string): Promise<void> {
+  const ids = (await listLetters(world)).flatMap((letter) => (letter.handler === handler ? letter.id : []))
+  if (ids.length === 0) return
+  await world.operate((system) => ops.redrive(system, { outOfOrder: true, select: { ids, handler }, by }))
+}
+
 export async function listLetters({ operate }: World): Promise<readonly ops.DeadItem[]> {
   return (await operate((system) => ops.listDeadLetters(system))).items
 }

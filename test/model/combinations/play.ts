@@ -1,6 +1,6 @@
 import { hasLetter } from '../../../src/ledger/format/state.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import { rename, runCommand } from './operator.ts'
+import { redriveById, rename, runCommand } from './operator.ts'
 import type { Plan, Step } from './plan.ts'
 import { checkEnd, checkListed, watchCommits, watchProgress } from './rules.ts'
 import { openWorld, otherName, RETENTION_MS, type World, write } from './world.ts'
@@ -100,6 +100,9 @@ async function returnToOldName(world: World): Promise<void> {
   if (!isRefused || !hasOldLetters(world)) return
   await take(world, { do: 'rename or roll back' })
   await take(world, { do: 'redrive all' })
+  await settle(world)
+  // `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then.
+  await redriveById(world, `c/${world.deployed.name}`)
   await settle(world)
 }
 

@@ -105,15 +105,19 @@ it("`verify` restarts an event's six-hour grace period when the previous event o
   world.skip(DAY)
   await discard(world.system, ALL)
   world.skip(5 * HOUR)
-  // Make the consumer hang permanently just before it claims the third event. The same request may finish the second.
+  // Make the consumer hang permanently once the second event is finished. Its early claim of the third is throttled.
   const stopping = Promise.withResolvers<void>()
-  const isThirdClaim = (statement: object): boolean =>
-    [ids[2] ?? '', '"running"'].every((part) => JSON.stringify(statement).includes(part))
+  const has = (statement: object, ...parts: unknown[]): boolean =>
+    parts.every((part) => JSON.stringify(statement).includes(`"${part}"`))
   const send = async (command: { readonly input: BatchExecuteStatementInput }): Promise<unknown> => {
-    const { Statements: all = [] } = command.input
-    if (!all.some(isThirdClaim)) return world.system.dynamo.send(command as never)
-    const Statements = all.filter((statement) => !isThirdClaim(statement))
-    if (Statements.length > 0) await world.system.dynamo.send(new BatchExecuteStatementCommand({ Statements }))
+    const { Statements } = command.input
+    if (Statements === undefined) return world.system.dynamo.send(command as never)
+    const answers = Statements.map(async (statement) => {
+      if (has(statement, ids[2], 'running')) return [{ Error: { Code: 'ThrottlingError' } }]
+      return (await world.system.dynamo.send(new BatchExecuteStatementCommand({ Statements: [statement] }))).Responses
+    })
+    const Responses = (await Promise.all(answers)).flat()
+    if (!Statements.some((one, n) => has(one, ids[1], 'done') && !Responses[n]?.Error)) return { Responses }
     stopping.resolve()
     return new Promise(() => {})
   }
