@@ -222,6 +222,24 @@ describe.each([
   ],
   ['forget', 'forgotten', (shop: WiredShop, id: string) => forget(shop.system, { id }, { ...ANN, undelivered: true })],
 ])('`%s` during a running fan-out', (name, closed, close) => {
+  test('stops the first page after the redrive of a held group', async () => {
+    const campaign = await openDeadCampaign()
+    const { shop, id, written } = campaign
+    await shop.order(['b'], 'g')
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    const closing = Promise.withResolvers<unknown>()
+    campaign.before = (page) => {
+      if (page !== 3) return undefined
+      campaign.before = () => undefined
+      closing.resolve(close(shop, id))
+      return closing.promise.catch(() => {})
+    }
+    await shop.run(HOUR)
+    await closing.promise
+    expect(shop.rows.items().find(({ pk, sk }) => pk?.S === id && sk?.S === 'c/fan')?.['closed']).toEqual({ S: closed })
+    expect(written).toEqual([...pagesOf('fan', 1, 2), ...ALL])
+  })
+
   /**
    * Runs the command while the handler is working, and lets the handler commit one more page before each of the
    * command's writes to the ledger row.
