@@ -37,7 +37,7 @@ it('only NewDeadRows says that it needs the telemetry of workers', () => {
     new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
   })
   const alarms = Object.entries(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
-  const noted = alarms.filter(([, alarm]) => JSON.stringify(alarm).includes('a worker only if its telemetry'))
+  const noted = alarms.filter(([, alarm]) => JSON.stringify(alarm).includes('A worker counts only if it publishes'))
   expect(noted.map(([id]) => id)).toEqual(['OutboxAlarmsNewDeadRows'])
 })
 

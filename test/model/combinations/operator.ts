@@ -33,10 +33,20 @@ export async function runCommand(world: World, command: Command): Promise<void> 
   }
 }
 
-export async function redriveById(world: World, handler: string): Promise<void> {
-  const ids = (await listLetters(world)).flatMap((letter) => (letter.handler === handler ? letter.id : []))
-  if (ids.length === 0) return
-  await world.operate((system) => ops.redrive(system, { outOfOrder: true, select: { ids, handler }, by }))
+/** The dead letters of the deployed handler that `redrive` keeps, because it takes that handler for absent. */
+export async function readKeptIds({ deployed, operate }: World): Promise<readonly string[]> {
+  const ids: string[] = []
+  const onOutcome = ({ id, note }: ops.RedriveOutcome): void => {
+    if (note?.endsWith("since the consumer's last message, redrive by id")) ids.push(id)
+  }
+  const select = { handler: `c/${deployed.name}` }
+  await operate((system) => ops.redrive(system, { outOfOrder: true, select, by, dryRun: true, onOutcome }))
+  return ids
+}
+
+export async function redriveIds({ deployed, operate }: World, ids: readonly string[]): Promise<void> {
+  const select = { ids, handler: `c/${deployed.name}` }
+  if (ids.length > 0) await operate((system) => ops.redrive(system, { outOfOrder: true, select, by }))
 }
 
 export async function listLetters({ operate }: World): Promise<readonly ops.DeadItem[]> {

@@ -1,6 +1,6 @@
 import { hasLetter } from '../../../src/ledger/format/state.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import { redriveById, rename, runCommand } from './operator.ts'
+import { readKeptIds, redriveIds, rename, runCommand } from './operator.ts'
 import type { Plan, Step } from './plan.ts'
 import { checkEnd, checkListed, watchCommits, watchProgress } from './rules.ts'
 import { openWorld, otherName, RETENTION_MS, type World, write } from './world.ts'
@@ -89,8 +89,15 @@ async function redriveAll(world: World): Promise<void> {
     await take(world, { do: 'redrive --as' })
     await settle(world)
   }
-  if (!world.rows().some(hasLetter)) return
+  if (world.rows().some(hasLetter)) await redriveDeployed(world)
+}
+
+/** `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then. */
+async function redriveDeployed(world: World): Promise<void> {
+  const ids = await readKeptIds(world)
   await take(world, { do: 'redrive all' })
+  await settle(world)
+  await redriveIds(world, ids)
   await settle(world)
 }
 
@@ -99,11 +106,7 @@ async function returnToOldName(world: World): Promise<void> {
   const isRefused = world.events.some(({ discardedUnder, closed }) => discardedUnder.size > 0 || closed.has('main'))
   if (!isRefused || !hasOldLetters(world)) return
   await take(world, { do: 'rename or roll back' })
-  await take(world, { do: 'redrive all' })
-  await settle(world)
-  // `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then.
-  await redriveById(world, `c/${world.deployed.name}`)
-  await settle(world)
+  await redriveDeployed(world)
 }
 
 function hasOldLetters({ rows, deployed }: World): boolean {
