@@ -7,7 +7,7 @@ import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
-import { resumeHolds } from '../holds/resume-holds.ts'
+import { resumeHolds, stalledInGroup } from '../holds/resume-holds.ts'
 import { createResumption, type Resumption, wasCutOff } from '../holds/resumption.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
@@ -368,14 +368,17 @@ async function eraseFromTables(
 }
 
 /** Resumes the groups that the erased dead letters held, unless that would run a parked event in `unerased`. */
-function resumeGroups(
-  { system, resumption }: ForgetCall,
+async function resumeGroups(
+  { system, ref, options, resumption }: ForgetCall,
   events: readonly FoundEvent[],
   { erased, unerased, warnings }: Erasure,
 ): Promise<void> {
+  // An interrupted run may have erased the last trace of the event's names, and not resumed its group.
+  const isGone = events.length === 0 && !options.dryRun && !options.signal?.aborted && 'sequence' in ref
   return resumeHolds(system, {
     resumption,
     warnings,
+    stalled: isGone ? await stalledInGroup(system, ref) : [],
     left: [...resumption.remaining(), ...erased.flatMap(({ letters }) => letters)],
     named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
     unremoved: [...unerased.values()].flatMap((event) => storedLettersOf(system, event)),

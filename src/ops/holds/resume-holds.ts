@@ -10,9 +10,9 @@ import { isSelected, type Selection } from '../selection.ts'
 import { queueName, sendToQueue } from '../store/sqs-queues.ts'
 import { attributeWarnings, messageFromLetter } from '../stored-messages/send-again.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
-import { type CheckedSystem, type ConsumerResources, consumerPart } from '../system.ts'
+import { type CheckedSystem, type ConsumerResources, consumerPart, ledgers } from '../system.ts'
 import { namesakesOf, receiverOf } from '../wiring/namesakes.ts'
-import { listHoldsAround } from './list-holds.ts'
+import { listHolds, listHoldsAround } from './list-holds.ts'
 import { holdKey, type Resumption } from './resumption.ts'
 
 /*
@@ -34,6 +34,18 @@ export function stalledHolds(
   // The removed dead letter may have belonged to another handler than the event that is first now.
   const scope = omitUndefined({ handler: handler && [handler].flat().map(consumerPart), source, group })
   return heads.filter(({ item }) => item.state !== 'dead' && isSelected(scope, item))
+}
+
+/** Like {@link stalledHolds}, for one group in all ledgers. */
+export async function stalledInGroup(
+  system: CheckedSystem,
+  { source, group }: { readonly source: string; readonly group: string },
+): Promise<readonly DeadLetter[]> {
+  const holds = await Promise.all(
+    ledgers(system).map((ledger) => listHolds(system, ledger, { group: { source, group } })),
+  )
+  const letters = holds.flat().flatMap(({ members }) => members)
+  return stalledHolds(letters, { source, group })
 }
 
 /**

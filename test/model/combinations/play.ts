@@ -99,6 +99,11 @@ async function redriveDeployed(world: World): Promise<void> {
   await settle(world)
   await redriveIds(world, ids)
   await settle(world)
+
+  // An event that died before it could meet the handler's other name stops there once.
+  if (!world.rows().some((row) => hasLetter(row) && row.failure?.includes('under another name'))) return
+  await take(world, { do: 'redrive all' })
+  await settle(world)
 }
 
 /** `redrive --as` cannot move an event to a name that has discarded it. Only its own name can still run it. */

@@ -140,10 +140,7 @@ async function prepareForget(world: World, event: Written): Promise<Run> {
   const { events = [] } = await world.operate((system) => ops.forget(system, names, { ...options, dryRun: true }))
   if (events.some(({ id }) => id === event.id)) world.record.forgetting.add(event)
   return async (system) => {
-    const { events: erased = [], unchecked, remains } = await ops.forget(system, names, options)
-    // Once its outbox row has expired, only a scan finds an event that an interrupted run has closed.
-    if (events.length > erased.length && unchecked?.some((text) => text.includes('--scan')))
-      await ops.forget(system, names, { ...options, scanLedgers: true, onEstimate: () => true })
+    const { unchecked, remains } = await ops.forget(system, names, options)
     if (unchecked !== undefined || remains !== undefined) return
     for (const place of placesOf(world, event.secret))
       world.violation(`untrue: ${event.name} is forgotten, and still in ${place}`)

@@ -63,3 +63,21 @@ it.for<[string, readonly Step[], Command]>([
     expect(at).toBeGreaterThan(0)
   }
 })
+
+it.for([15, 20, 25])(
+  'a repeated `forget` resumes the group of an event whose outbox row has expired, after a crash at request %i',
+  async (at) => {
+    const { violations, cuts } = await play({
+      seed: 0,
+      batch: 1,
+      steps: [
+        { do: 'write', group: 'g', strict: ['permanent'], loose: [] },
+        { do: 'wait', seconds: 60 },
+        { do: 'write', group: 'g', strict: [], loose: [] },
+        { do: 'age', days: 20 },
+        { do: 'forget', event: 0, cut: { at, how: 'before', againAfterSeconds: 0 } },
+      ],
+    })
+    expect({ violations, cuts }).toEqual({ violations: [], cuts: 1 })
+  },
+)
