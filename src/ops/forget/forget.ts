@@ -4,7 +4,7 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import { shellQuote } from '../../base/words.ts'
 import type { RowNames } from '../../table/row.ts'
 import { checkBooleans } from '../check-booleans.ts'
-import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
+import { checkRef, type EventRef, type FoundEvent, type GroupRef, readingsOf } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
 import { resumeHolds, stalledInGroup } from '../holds/resume-holds.ts'
@@ -374,11 +374,12 @@ async function resumeGroups(
   { erased, unerased, warnings }: Erasure,
 ): Promise<void> {
   // An interrupted run may have erased the last trace of the event's names, and not resumed its group.
-  const isGone = events.length === 0 && !options.dryRun && !options.signal?.aborted && 'sequence' in ref
+  const isGone = events.length === 0 && !options.dryRun && !options.signal?.aborted && !('id' in ref) && !isGroup(ref)
+  const place = isGone ? readingsOf(ref).find((names) => 'group' in names) : undefined
   return resumeHolds(system, {
     resumption,
     warnings,
-    stalled: isGone ? await stalledInGroup(system, ref) : [],
+    stalled: place && 'group' in place ? await stalledInGroup(system, place) : [],
     left: [...resumption.remaining(), ...erased.flatMap(({ letters }) => letters)],
     named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
     unremoved: [...unerased.values()].flatMap((event) => storedLettersOf(system, event)),
