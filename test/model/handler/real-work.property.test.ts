@@ -97,6 +97,8 @@ async function act(
 async function play({ runner, holds, rateLimit, events, acts, answers, commands, ...faultPlan }: Plan): Promise<void> {
   const hasQueue = runner === 'Lambda consumer'
   const onDeadLetter = holds && hasQueue ? 'hold' : 'continue'
+  // A paged replay needs keys. They would hide a duplicate, so other plans have none.
+  const hasReplay = hasQueue && commands.some(({ kind }) => kind === 'replay')
   const left = [...acts]
   const starts: number[] = []
   const unasked = [...answers]
@@ -108,7 +110,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
       const page: number = context.cursor?.page ?? 1
       const name = `${nameOf(event)}.${page}`
       const next = page < Number(event.data) && { page: page + 1, after: SECRET }
-      const follow = { source: 'mail', type: 'one', key: name, data: name }
+      const follow = { source: 'mail', type: 'one', data: name, ...(hasReplay && { key: name }) }
       return act(left.shift(), process, context, () =>
         count('fan', { key: name } as Event, context, { events: [follow], next }),
       )

@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
+import { stillLost } from '../../../../src/ops/verify/accept.ts'
+import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
@@ -91,6 +94,25 @@ it('`verify` accepts a claim that a crash has left, if the other name had finish
   expect(shop.done).toEqual(['pay 1', 'mail 1'])
   expect(shop.rows.items().find(({ sk }) => sk?.S === 'c/charge')?.['status']).toEqual({ S: 'running' })
   expect(await check(shop)).toMatchObject({ ok: true, unaccounted: 0 })
+})
+
+it('a stored loss ends with its repair, although such a claim is left', async () => {
+  const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
+  shop.failOnly('mail 1')
+  const [id] = await shop.order([1])
+  shop.fix()
+  await crashAfterClaim(shop, () => shop.queue.purge())
+  const context = { times: () => ({ now: shop.clock.now(), afterMs: 0 }) } as never
+  const recheck = async () => {
+    const [recipient] = (await readRecipients(checkSystem('test', shop.system))).all
+    return stillLost(context, recipient, { id, consumer: 'c', handlers: ['c/mail'], source: 'shop' })
+  }
+  expect(await recheck()).toMatchObject({ handlers: ['c/mail'] })
+
+  await verify(shop.system, { afterSeconds: 0, onEstimate: () => true, repair: ANN })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1', 'mail 1'])
+  expect(await recheck()).toBeUndefined()
 })
 
 it('`verify` reports such a claim if no name has finished the event, and its message is lost', async () => {

@@ -10,7 +10,6 @@ import {
   nameIn,
   TYPES,
   VERSIONS,
-  type Version,
   WORKER_SOURCE,
   withoutVersion,
 } from '../plan.ts'
@@ -303,7 +302,7 @@ function auditOperators({ data, forgotten, discarded, effectOf }: Index, report:
 const LATEST_SECONDS = 4_102_444_800
 
 /** Nothing waits any more: no row of the outbox, no row of the ledger, no message. */
-function auditEnds({ rows, rowOf, entries, entryOf, left, givenUp }: Index, report: Report): void {
+function auditEnds({ rows, rowOf, entries, entryOf, effectOf, left, givenUp }: Index, report: Report): void {
   for (const row of rows) {
     const { id, type } = row
     const wrong = wrongEnd(row)
@@ -313,13 +312,13 @@ function auditEnds({ rows, rowOf, entries, entryOf, left, givenUp }: Index, repo
       if (!VERSIONS.some((version) => entryOf.has(nameOf({ handler: nameIn(version, handler), id }))))
         report('stuck', `${handler} has no entry in the ledger`, { id })
   }
-  for (const { id, handler, status } of entries) {
+  for (const { id, handler, status, attempts, round } of entries) {
     // A worker's dead letter is its outbox row. If the other name then finishes the event, this row only expires.
     const isLeftBehind = isRenamed(handler) && handler.startsWith(WORKER_SOURCE) && ['dead', 'failed'].includes(status)
     // So does a claim that a crash has left before the skip, if the other name then gets the message.
-    const isDoneIn = (version: Version): boolean =>
-      entryOf.get(nameOf({ handler: nameIn(version, withoutVersion(handler)), id }))?.status === 'done'
-    const isUnskipped = isRenamed(handler) && status === 'running' && VERSIONS.some(isDoneIn)
+    const isFirstClaim = status === 'running' && attempts === 0 && round === 0
+    const isUnskipped =
+      isRenamed(handler) && isFirstClaim && effectOf.has(nameOf({ handler: withoutVersion(handler), id }))
     if (status !== 'done' && !isLeftBehind && !isUnskipped) report('stuck', `${handler} is ${status}`, { id })
     if (!rowOf.has(id)) report('stuck', `${handler} has an entry in the ledger, and it is not stored`, { id })
   }
