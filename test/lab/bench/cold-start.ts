@@ -88,7 +88,7 @@ export const measureColdStart: Part = async (say) => {
         samples: [] as Sample[],
       }))
       for (const { code, file } of all) await writeFile(join(folder, file), code)
-      // The first round is not counted. Every second one has the reverse order.
+      // The first round is not counted, because it stores the consumer's version. Every second one has the reverse order.
       for (let round = 0; round <= ROUNDS; round++) {
         for (const { file, expected, samples } of round % 2 === 0 ? all : all.toReversed()) {
           const { stdout, stderr } = await run(
@@ -102,8 +102,9 @@ export const measureColdStart: Part = async (say) => {
           refuseFailures({ batchItemFailures: [], ...answer })
           if (!(lines.includes(done) || done in requests) || /"level":"(warn|error)"/i.test(stdout + stderr))
             throw new Error(`${file} has not done its work: ${stdout}${stderr}`)
+          if (round === 0) continue
           assert.deepEqual({ file, connections, requests }, { file, ...expected })
-          if (round > 0) samples.push({ cpu, time: 0 })
+          samples.push({ cpu, time: 0 })
         }
       }
       const ratio = compare({ unit: 'ms', of: ({ cpu }) => cpu * 1000 }, all[0]?.samples, all[1]?.samples)

@@ -23,8 +23,8 @@ export type Stub = {
 }
 
 /**
- * Plays SQS and DynamoDB. It accepts everything at once and stores nothing. Each row that is read by its key is
- * pending.
+ * Plays SQS and DynamoDB. It accepts everything at once, and stores only a consumer's list of versions. Each other row
+ * that is read by its key is pending.
  *
  * It runs in its own process, so that only the CPU of the clients is measured. `peers.test.ts` checks that the requests
  * are valid. `pem`: a file with a key and its certificate, for HTTPS.
@@ -49,14 +49,24 @@ type Body = {
   readonly Entries?: readonly Entry[]
   readonly Statements?: readonly object[]
   readonly TransactItems?: readonly object[]
-  readonly RequestItems?: Readonly<Record<string, { readonly Keys?: readonly object[] }>>
+  readonly RequestItems?: Readonly<Record<string, { readonly Keys?: readonly Key[] }>>
+  readonly Key?: Key
+  readonly ExpressionAttributeValues?: Readonly<Record<string, object>>
 }
+type Key = { readonly sk?: { readonly S?: string } }
 
-function answer({ Entries, Statements, RequestItems }: Body): object {
+/** By sort key. Without them, each new process would take itself for a new deployment. */
+const versionLists = new Map<string | undefined, object>()
+
+function answer({ Entries, Statements, RequestItems, Key, ExpressionAttributeValues: values = {} }: Body): object {
+  if (':versions' in values)
+    versionLists.set(Key?.sk?.S, { ...Key, token: values[':token'], versions: values[':versions'] })
   if (RequestItems !== undefined) {
     const rows = Object.entries(RequestItems).map(([table, { Keys = [] }]) => [
       table,
-      (table === EMPTY_TABLE ? [] : Keys).map((key) => ({ ...key, shard: { S: 'p#00' } })),
+      Keys.flatMap(
+        (key) => versionLists.get(key.sk?.S) ?? (table === EMPTY_TABLE ? [] : { ...key, shard: { S: 'p#00' } }),
+      ),
     ])
     return { Responses: Object.fromEntries(rows), UnprocessedKeys: {} }
   }
