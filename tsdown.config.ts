@@ -32,6 +32,7 @@ export default defineConfig([
   {
     entry: ENTRIES,
     format: ['esm', 'cjs'],
+    // Users bundle it into their own functions, which may have any runtime that Lambda still patches.
     target: 'node22',
     platform: 'node',
     // With tsconfig.json, the compiler would write declarations for all tests too.

@@ -19,7 +19,7 @@ export function warnOfOldRuntime(user: object): void {
       if (Number(/^nodejs(\d+)/.exec(runtime)?.[1]) < OLDEST_NODE)
         Annotations.of(own).addWarningV2(
           'dynamodb-outbox:old-runtime',
-          `The function has the runtime ${runtime}, but dynamodb-outbox needs Node.js ${OLDEST_NODE} or newer. Set its \`runtime\` to Runtime.NODEJS_24_X, or to new Runtime('nodejs24.x', RuntimeFamily.NODEJS, { supportsInlineCode: true }) if your CDK lacks that. If the function takes a callback argument, or calls context.succeed, context.fail or context.done, use Runtime.NODEJS_22_X. Your local Node.js does not change the runtime.`,
+          `The function has the runtime ${runtime}, but dynamodb-outbox needs Node.js ${OLDEST_NODE} or newer. Set its \`runtime\` to Runtime.NODEJS_26_X, or to new Runtime('nodejs26.x', RuntimeFamily.NODEJS, { supportsInlineCode: true }) if your CDK lacks that. If the function takes a callback argument, or calls context.succeed, context.fail or context.done, use Runtime.NODEJS_22_X. Your local Node.js does not change the runtime.`,
         )
       return []
     },

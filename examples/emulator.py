@@ -1,4 +1,4 @@
-"""Starts MiniStack 1.5.33, an emulator of AWS, on 127.0.0.1. Run it in your project: see docs/guides/without-cdk.md.
+"""Starts MiniStack 1.6.4, an emulator of AWS, on 127.0.0.1. Run it in your project: see docs/guides/without-cdk.md.
 
 It prints the variables that another shell needs, and runs until Ctrl-C. GATEWAY_PORT sets another port than 4566.
 

@@ -44,7 +44,7 @@ export function bundleFunction(what: string | Source): Promise<Bundle> {
   return bundle(source, { ...READABLE, plugins: [REQUIRE_BUILTINS] })
 }
 
-/** Bundles a program as an ES module for Node 24 on Lambda, by default minified. */
+/** Bundles a program as an ES module, by default minified. It also runs on `nodejs24.x`, which your own template may set. */
 export async function bundle(source: Source, options: BuildOptions = {}): Promise<Bundle> {
   const { outputFiles, metafile } = await build({
     ...source,

@@ -85,7 +85,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
       # Without scripts, the package `node` installs no second Node. So vitest runs without `npm run`, which would look for it.
       - run: npm ci --ignore-scripts
       - run: node node_modules/vitest/vitest.mjs run test/unit/

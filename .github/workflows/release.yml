@@ -45,10 +45,10 @@ jobs:
       # npm accepts this workflow's identity instead of a token, and signs the provenance with it.
       id-token: write
     steps:
-      # Trusted publishing needs npm 11.5.1 or newer: Node 24 has it.
+      # Trusted publishing needs npm 11.5.1 or newer: Node 26 has it.
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:

@@ -94,8 +94,8 @@ type BundledFunctionProps = {
 
 const DEFAULT_HANDLER = 'index.handler'
 
-/** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
-const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS, { supportsInlineCode: true })
+/** Older versions of the CDK have no `Runtime.NODEJS_26_X`. */
+const NODE_26 = new Runtime('nodejs26.x', RuntimeFamily.NODEJS, { supportsInlineCode: true })
 
 /**
  * Creates one of this package's Lambda functions: the relay, the sweeper, or the verifier. Also creates its log group
@@ -112,7 +112,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
 
   const settings = {
     description,
-    runtime: NODE_24,
+    runtime: NODE_26,
     architecture: Architecture.ARM_64,
     memorySize: options.memorySize ?? props.memoryMb,
     timeout,
@@ -186,10 +186,10 @@ export function bundleOf(sender: IFunction): BundleKind {
   return plainFunctions.has(sender) ? 'default' : 'all-destinations'
 }
 
-/** Bundles an ES module for Node 24, with the AWS SDK. */
+/** Bundles an ES module for Node 26, with the AWS SDK. */
 export const BUNDLING: BundlingOptions = {
   format: OutputFormat.ESM,
-  target: 'node24',
+  target: 'node26',
   // Prefers the ES modules of the SDK, so that esbuild can remove unused code.
   mainFields: ['module', 'main'],
   minify: true,

@@ -93,7 +93,7 @@ export class TemplateStack extends Stack {
       // Placeholder code, which `takeCodeFromBucket` replaces with an S3 location.
       code: Code.fromInline(' '),
       handler: 'index.handler',
-      runtime: Runtime.NODEJS_24_X,
+      runtime: Runtime.NODEJS_26_X,
       architecture: Architecture.ARM_64,
       memorySize: 512,
       timeout: Duration.seconds(30),

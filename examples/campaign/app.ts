@@ -14,7 +14,7 @@ const campaigns = new TableV2(stack, 'Campaigns', {
   sortKey: { name: 'sk', type: AttributeType.STRING },
 })
 const settings = {
-  runtime: Runtime.NODEJS_24_X,
+  runtime: Runtime.NODEJS_26_X,
   memorySize: 512,
   timeout: Duration.seconds(30),
   environment: { CAMPAIGNS_TABLE: campaigns.tableName, PROVIDER_URL },

@@ -11,7 +11,7 @@ import { shipping } from './ship-order.ts'
 const stack = new Stack(new App(), 'EventBridgeExample')
 const shop = new TableV2(stack, 'Shop', { partitionKey: { name: 'pk', type: AttributeType.STRING } })
 const settings = {
-  runtime: Runtime.NODEJS_24_X,
+  runtime: Runtime.NODEJS_26_X,
   memorySize: 512,
   timeout: Duration.seconds(30),
   environment: { SHOP_TABLE: shop.tableName },

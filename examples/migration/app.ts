@@ -15,7 +15,7 @@ const queue = new Queue(stack, 'Orders', { fifo: true })
 const topic = new Topic(stack, 'Tasks')
 const bus = new EventBus(stack, 'Users')
 const settings = {
-  runtime: Runtime.NODEJS_24_X,
+  runtime: Runtime.NODEJS_26_X,
   memorySize: 512,
   timeout: Duration.seconds(30),
   environment: { APP_TABLE: table.tableName },

@@ -38,7 +38,7 @@ const replies = new TableV2(stack, 'Replies', { partitionKey: key('id'), timeToL
 const directory = new TableV2(stack, 'Directory', { partitionKey: key('id') })
 
 const settings = {
-  runtime: Runtime.NODEJS_24_X,
+  runtime: Runtime.NODEJS_26_X,
   memorySize: 512,
   timeout: Duration.seconds(25),
   environment: {

@@ -6,10 +6,10 @@ import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aw
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import type { Construct } from 'constructs'
 
-/** Bundles an ES module for Node 24, with the AWS SDK. */
+/** Bundles an ES module for Node 26, with the AWS SDK. */
 const BUNDLING: BundlingOptions = {
   format: OutputFormat.ESM,
-  target: 'node24',
+  target: 'node26',
   // Prefers the ES modules of the SDK, so that esbuild can remove unused code.
   mainFields: ['module', 'main'],
   minify: true,
@@ -35,7 +35,7 @@ export function createFunction(
   const created = new NodejsFunction(scope, id, {
     description,
     entry: resolve(import.meta.dirname, 'functions', file),
-    runtime: Runtime.NODEJS_24_X,
+    runtime: Runtime.NODEJS_26_X,
     architecture: Architecture.ARM_64,
     memorySize: 512,
     timeout: Duration.seconds(30),
@@ -45,6 +45,6 @@ export function createFunction(
     bundling: BUNDLING,
   })
   // cdk-nag accepts only the newest runtime that the installed CDK knows.
-  Validations.of(created).acknowledge({ id: 'AwsSolutions-L1', reason: 'The shop is tested on Node 24.' })
+  Validations.of(created).acknowledge({ id: 'AwsSolutions-L1', reason: 'The shop is tested on Node 26.' })
   return created
 }

@@ -5,9 +5,10 @@ import { currentDeadline } from './client-settings.ts'
 import { EXIT } from './io.ts'
 import { createOutput } from './output.ts'
 
+// Below this version the command cannot even load. npm warns of any other that `engines` rules out.
 if (Number.parseInt(process.version.slice(1), 10) < 22) {
   process.stderr.write(
-    `error: dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}. Upgrade it, or run npm install --save-dev node@24.\n`,
+    `error: dynamodb-outbox needs Node.js 26 or newer, but this is ${process.version}. Upgrade it, or run npm install --save-dev node@26.\n`,
   )
   process.exit(EXIT.refused)
 }

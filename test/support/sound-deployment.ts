@@ -30,7 +30,7 @@ export const table = (name: string, more: Partial<TableFacts> = {}): TableFacts 
 export const fn = (name: string, environment: Record<string, string> = {}) => ({
   name,
   arn: `arn:aws:lambda:eu-west-1:1:function:${name}`,
-  runtime: 'nodejs24.x',
+  runtime: 'nodejs26.x',
   timeoutSeconds: 30,
   sharesProcess: false,
   environment,

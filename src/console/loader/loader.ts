@@ -1,5 +1,5 @@
 import { readFileSync, realpathSync } from 'node:fs'
-import module, { createRequire } from 'node:module'
+import { createRequire } from 'node:module'
 import { dirname, extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
@@ -85,7 +85,6 @@ function findPackage(name: string, importer: string): string | undefined {
 const ONLY_ESM = /No "exports" main defined|require\(\) of ES Module|is not defined by "exports" in .*@middy/
 /** What Node says if a package is installed, but lacks the file that its package.json names. */
 const NOT_BUILT = /Cannot find (module|package) '[^']*[\\/]node_modules[\\/]/
-const NOT_FOUND = /Cannot find (module|package)/
 /** What esbuild and Node say about a top-level `await` in CommonJS, or in a file that CommonJS requires. */
 const TOP_LEVEL_AWAIT = /top-level await|await is only valid in async functions and the top level/i
 /** What Node says about `import` or `export` in CommonJS. It stops there, before it reaches a top-level `await`. */
@@ -100,13 +99,13 @@ const USE_ESM =
 export function loadAdvice(file: string, error: string, guesses: readonly string[] = []): readonly string[] {
   if (TOP_LEVEL_AWAIT.test(error)) return [`Only an ES module can use \`await\` outside an async function. ${USE_ESM}`]
   if (MODULE_SYNTAX.test(error))
-    return [`Node has loaded an ES module as CommonJS. ${USE_ESM}`, ...typeScriptAdvice(file, error)]
+    return [`Node has loaded an ES module as CommonJS. ${USE_ESM}`, ...typeScriptAdvice(file)]
   if (ONLY_ESM.test(error))
     return [
       'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',
     ]
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
-  return [...guesses, ...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file, error)]
+  return [...guesses, ...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file)]
 }
 
 /** Nx exports a package's sources under a condition that only its tsconfig sets. Node, tsx and esbuild ignore that. */
@@ -117,11 +116,9 @@ function buildAdvice(file: string): string {
   return `${advice} To load its sources instead, set NODE_OPTIONS="${conditions.map((one) => `--conditions=${one}`).join(' ')}".`
 }
 
-function typeScriptAdvice(file: string, error: string): readonly string[] {
-  if (!isTypeScript(file)) return []
-  if (findTsx(file) === undefined) return ['If Node cannot load your TypeScript: npm install --save-dev tsx']
-  if ('registerHooks' in module || !NOT_FOUND.test(error)) return []
-  return ["For the path aliases of a monorepo's packages, use Node.js 22.15 or later."]
+function typeScriptAdvice(file: string): readonly string[] {
+  const lacksTsx = isTypeScript(file) && findTsx(file) === undefined
+  return lacksTsx ? ['If Node cannot load your TypeScript: npm install --save-dev tsx'] : []
 }
 
 function isUtf16(file: string): boolean {

@@ -85,8 +85,9 @@ function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly F
  */
 const DEPRECATED: Readonly<Record<string, number>> = {
   'nodejs20.x': Date.UTC(2026, 3, 30),
-  'nodejs22.x': Date.UTC(2027, 3, 30),
+  'nodejs22.x': Date.UTC(2027, 4, 30),
   'nodejs24.x': Date.UTC(2028, 3, 30),
+  'nodejs26.x': Date.UTC(2029, 3, 30),
 }
 const NODE = /^nodejs(\d+)\.x$/
 
@@ -179,19 +180,19 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
   ]
 }
 
-/** Once Node.js 24 is deprecated too, this release cannot know which runtimes are still patched. */
+/** Once Node.js 26 is deprecated too, this release cannot know which runtimes are still patched. */
 function runtimeFix(name: string, now: number): Pick<Finding, 'property' | 'command' | 'shell'> {
-  if (now >= (DEPRECATED['nodejs24.x'] ?? 0))
+  if (now >= (DEPRECATED['nodejs26.x'] ?? 0))
     return {
       property: 'runtime of the function',
       command: `test its code on a Node.js runtime that AWS still patches, then deploy it with that one. If this package has created the function, upgrade the package, and ${DEPLOY_AGAIN}`,
     }
 
   return {
-    property: 'runtime: Runtime.NODEJS_24_X of the function',
+    property: 'runtime: Runtime.NODEJS_26_X of the function',
     ...shellFix(
-      `aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
-      'test its code on Node.js 24, then',
+      `aws lambda update-function-configuration --function-name ${name} --runtime nodejs26.x`,
+      'test its code on Node.js 26, then',
     ),
   }
 }

@@ -162,7 +162,7 @@ const OPTIONS = {
 
 /**
  * Starts DynamoDB and SQS on free ports of 127.0.0.1, and creates an outbox table and a ledger table. Call `stop` at
- * the end, or use `await using` (Node 24). You can start several at the same time. Throws `ENGINE_MISSING` if no
+ * the end, or use `await using`. You can start several at the same time. Throws `ENGINE_MISSING` if no
  * DynamoDB engine is installed.
  *
  * Start it once for each test file, not in `beforeEach`. A client that your module has created keeps the first port, so

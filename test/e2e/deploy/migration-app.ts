@@ -42,7 +42,7 @@ const table = new TableV2(stack, 'Orders', {
 })
 const queue = new Queue(stack, 'Queue', { fifo: true })
 const settings = {
-  runtime: Runtime.NODEJS_24_X,
+  runtime: Runtime.NODEJS_26_X,
   timeout: Duration.seconds(30),
   environment: { TABLE: table.tableName },
 }

@@ -27,7 +27,7 @@ const FILES = {
     import { shipping } from '../ship-order.js'
 
     const stack = new Stack(new App(), 'Shop')
-    const settings = { runtime: Runtime.NODEJS_24_X, memorySize: 512, timeout: Duration.seconds(30) }
+    const settings = { runtime: Runtime.NODEJS_26_X, memorySize: 512, timeout: Duration.seconds(30) }
     const handler = new NodejsFunction(stack, 'Ship', { ...settings, entry: 'ship-order-lambda.mts' })
     new TransactionalOutbox(stack, 'Outbox').addConsumer('Shipping', { handler, consumer: shipping })`,
   'place-order.ts': "import { placeOrder } from './shop.js'\nvoid placeOrder('o-1')",
@@ -80,7 +80,7 @@ export async function createCdkProject(folder: string, shell: Shell): Promise<vo
   const tsconfig = join(folder, 'tsconfig.json')
   await writeFile(
     tsconfig,
-    (await readFile(tsconfig, 'utf8')).replace('{', '{ "extends": "@tsconfig/node24/tsconfig.json",'),
+    (await readFile(tsconfig, 'utf8')).replace('{', '{ "extends": "@tsconfig/node26/tsconfig.json",'),
   )
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(folder, name), text)
   for (const [page, names] of Object.entries(SAMPLES)) {

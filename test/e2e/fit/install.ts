@@ -18,7 +18,7 @@ import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
 const PAGE = 'docs/start/install.md'
 /** The tools of each system. npm 12 does not run on Node.js 20. */
-const SYSTEMS = { old: ['node@20', 'pnpm@12'], new: ['node@24', 'npm@12'] } as const
+const SYSTEMS = { old: ['node@20', 'pnpm@12'], new: ['node@26', 'npm@12'] } as const
 /** The slowest ones of a system come first. */
 const TRIALS = [
   { system: 'old', manager: 'npm', from: 'git URL', steps: `${PAGE}#with-npm` },
@@ -123,7 +123,7 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
 
 /** Checks that the CLI rejects Node.js 20, and then installs a newer one as the page says. */
 async function replaceOldNode(project: string, manager: Trial['manager']): Promise<void> {
-  await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
-  for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
+  await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 26/)
+  for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-26`))
     if (line.startsWith(manager)) await type(line, project)
 }

@@ -131,7 +131,7 @@ export const INSTALLATIONS: readonly Installation[] = [
     packages: [
       ...aws('latest'),
       ...typescript('7'),
-      ...['aws-cdk-lib@latest', 'constructs@10', 'tsx', 'esbuild', '@middy/core@7', '@tsconfig/node24'],
+      ...['aws-cdk-lib@latest', 'constructs@10', 'tsx', 'esbuild', '@middy/core@7', '@tsconfig/node26'],
       ...['jest@30', '@types/jest@30', '@swc/core', '@swc/jest'],
     ],
     projects: [
@@ -184,8 +184,8 @@ export const INSTALLATIONS: readonly Installation[] = [
     ],
   },
   {
-    title: 'Node 24, TypeScript 5.9',
-    packages: [...aws('latest'), ...typescript('5.9'), 'node@24', 'tsx'],
+    title: 'Node 26, TypeScript 5.9',
+    packages: [...aws('latest'), ...typescript('5.9'), 'node@26', 'tsx'],
     projects: [
       { ...NODE10, ...MONOREPO },
       { ...ES, ...MONOREPO },

@@ -23,7 +23,7 @@ const { App, Stack, aws_lambda: lambda } = require('aws-cdk-lib')
 const { TransactionalOutbox } = require('dynamodb-outbox/cdk')
 const app = new App({ outdir: 'commonjs.out', builtinCloudFormationValidation: false })
 const outbox = new TransactionalOutbox(new Stack(app, 'First'), 'Outbox', { alarms: false })
-const settings = { runtime: lambda.Runtime.NODEJS_24_X, handler: 'index.handler', code: lambda.Code.fromInline(' ') }
+const settings = { runtime: lambda.Runtime.NODEJS_26_X, handler: 'index.handler', code: lambda.Code.fromInline(' ') }
 const handler = new lambda.Function(new Stack(app, 'Second'), 'Ship', settings)
 outbox.addConsumer('Shipping', { handler, consumer: require('./shipping.ts').shipping })
 app.synth()`

@@ -14,6 +14,7 @@ export const INSTALLED = join(import.meta.dirname, '../../../.venv/runtime')
 const CLIENTS = {
   22: { main: 'client/bin/index.mjs', addon: 'client/dist/rapid-client.node' },
   24: { main: 'client/index.mjs', addon: 'client/rapid-client.node' },
+  26: { main: 'client/index.mjs', addon: 'client/rapid-client.node' },
 }
 
 export type FunctionSettings = {

@@ -12,12 +12,13 @@ import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions, openDeployment, SHIPPED, type Variant } from './deployment.ts'
 import { listen, type RuntimeFunction } from './runtime-api.ts'
 
-/** Four variants that give pairwise coverage of Node version, module format and log format. */
+/** The oldest and the newest Node each get both module formats and both log formats. */
 const VARIANTS: readonly Variant[] = [
   { node: 22, format: 'cjs', logFormat: 'Text' },
   { node: 22, format: 'esm', logFormat: 'JSON' },
-  { node: 24, format: 'cjs', logFormat: 'JSON' },
   { node: 24, format: 'esm', logFormat: 'Text' },
+  { node: 26, format: 'cjs', logFormat: 'JSON' },
+  { node: 26, format: 'esm', logFormat: 'Text' },
 ]
 
 beforeAll(async () => {

@@ -277,7 +277,7 @@ describe('CloudFormation deployment order', () => {
     outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
     outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
     outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
-    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+    const code = { runtime: Runtime.NODEJS_26_X, handler: 'index.handler', code: Code.fromInline(' ') }
     outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
     const resources = resourcesIn(stack)
     const nested = 'InnerNestedStackInnerNestedStackResource'

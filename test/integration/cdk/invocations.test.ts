@@ -96,7 +96,7 @@ it.each<[string, Build, RegExp]>([
   [
     'a singleton function',
     (stack) => {
-      const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline('//') }
+      const code = { runtime: Runtime.NODEJS_26_X, handler: 'index.handler', code: Code.fromInline('//') }
       return consume(new SingletonFunction(stack, 'One', { uuid: 'one', reservedConcurrentExecutions: 5, ...code }))
     },
     /of 5/,

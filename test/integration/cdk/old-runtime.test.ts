@@ -35,7 +35,7 @@ it('synthesis warns once of each producer and consumer whose Node.js runtime is 
   outbox.addProducer(upgraded)
   Aspects.of(upgraded).add({
     visit: (node) => {
-      if (node instanceof CfnFunction) node.runtime = 'nodejs24.x'
+      if (node instanceof CfnFunction) node.runtime = 'nodejs26.x'
     },
   })
 
@@ -43,7 +43,7 @@ it('synthesis warns once of each producer and consumer whose Node.js runtime is 
   expect(warnings.map(({ id }) => id).sort()).toEqual(
     ['Aliased', 'Consumer', 'Granted', 'Producer'].map((id) => `/Stack/${id}`),
   )
-  expect(warnings[0]?.entry.data).toContain('Set its `runtime` to Runtime.NODEJS_24_X')
+  expect(warnings[0]?.entry.data).toContain('Set its `runtime` to Runtime.NODEJS_26_X')
 })
 
 /** Synthesizes a consumer with inline code, and returns its warning about the runtime, if any. */
@@ -63,7 +63,7 @@ describe.each([
   it('advises a `new Runtime(…)` that accepts inline code', async () => {
     const [advised = ''] = /new Runtime\(.*?\)/.exec(await read()) ?? []
     const runtime: Runtime = runInNewContext(advised, { Runtime, RuntimeFamily })
-    expect(runtime.name).toBe('nodejs24.x')
+    expect(runtime.name).toBe('nodejs26.x')
     expect(warningFor(runtime)).toBeUndefined()
   })
 

@@ -39,7 +39,7 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     const entries = acknowledged.map(({ data }) => Object.entries(data as Record<string, string>))
     const hints = [['AwsSolutions-SQS3', expect.stringMatching(/the sweeper finds the rows/)]]
     const runtime = [['AwsSolutions-L1', expect.stringMatching(/tested on/)]]
-    const own = Array(4).fill([[expect.stringMatching(/AwsSolutions-L1$/), 'The shop is tested on Node 24.']])
+    const own = Array(4).fill([[expect.stringMatching(/AwsSolutions-L1$/), 'The shop is tested on Node 26.']])
     expect(entries).toEqual([
       [[rule, expect.stringMatching(/gets a new ARN/)]],
       runtime,

@@ -48,7 +48,7 @@ describe('TransactionalOutbox', () => {
     ['sweeper', 'OutboxSweeper', 75, 1769],
   ])('creates the %s function with the default runtime, log group and environment', (_, name, Timeout, MemorySize) => {
     const { Properties } = resourceOf(template, 'AWS::Lambda::Function', name)
-    const code = { Runtime: 'nodejs24.x', Architectures: ['arm64'], Handler: 'index.handler' }
+    const code = { Runtime: 'nodejs26.x', Architectures: ['arm64'], Handler: 'index.handler' }
     expect(Properties).toMatchObject({ ...code, MemorySize, Timeout })
     expect(Properties).not.toHaveProperty('ReservedConcurrentExecutions')
     expect(textOf((Properties['LoggingConfig'] as { LogGroup: unknown }).LogGroup)).toBe(`${name}Logs`)

@@ -230,6 +230,6 @@ it('the CLI names the minimum Node.js version before it loads a library that an 
   const bin = join(import.meta.dirname, '../../../src/cli/bin.ts')
   const { status, stderr } = spawnSync(process.execPath, ['--import', `data:text/javascript,${node20}`, bin, 'status'])
 
-  expect(String(stderr)).toMatch(/^error: dynamodb-outbox needs Node.js 22 or newer, but this is v20.19.0/)
+  expect(String(stderr)).toMatch(/^error: dynamodb-outbox needs Node.js 26 or newer, but this is v20.19.0/)
   expect(status).toBe(EXIT.refused)
 })

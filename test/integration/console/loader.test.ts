@@ -2,7 +2,7 @@ import { readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { loadersOf } from '../../../src/console/loader/loader.ts'
 import { scriptArguments } from '../../../src/testing/lambda/script-arguments.ts'
@@ -96,7 +96,7 @@ function filesOf(folder: string, { layout, aliases, jsx, syntax }: Package): Fil
 }
 
 const FOLDERS = ['.', 'app', 'my lib', 'größen', 'linked']
-const plans = fc.sample(
+const plans = await fc.sample(
   fc.record({
     packages: fc.tuple(...FOLDERS.map((folder) => fc.tuple(fc.constant(folder), anyPackage))),
     cwd: fc.constantFrom('.', 'app', 'my lib/src'),

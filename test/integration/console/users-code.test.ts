@@ -1,5 +1,4 @@
 import { readFileSync, rmSync } from 'node:fs'
-import module from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
@@ -176,13 +175,4 @@ it('a CommonJS file with `import` gets the advice to install tsx only if it is T
   const advice = (file: string): string => loadAdvice(path(file), 'Cannot use import statement outside a module').join()
   expect(advice('main.ts')).toContain('tsx')
   expect(advice('main.js')).not.toContain('tsx')
-})
-
-it('an old Node.js is blamed only for an import that was not found', () => {
-  const { registerHooks } = module
-  Reflect.deleteProperty(module, 'registerHooks')
-  onTestFinished(() => void Object.assign(module, { registerHooks }))
-  const file = open({ 'main.ts': '' }).path('main.ts')
-  expect(loadAdvice(file, 'MAIL_FROM is not set')).toEqual([])
-  expect(loadAdvice(file, "Cannot find package '@shop/rules'")).toEqual([expect.stringContaining('Node.js 22.15')])
 })

@@ -8,7 +8,7 @@ import {
   TransactWriteItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { runs } from '../../model/runs.ts'
@@ -132,8 +132,8 @@ it.each(TYPES)('queries a local secondary index with a sort key of type %s as th
   const textOf = (value: object) => (type === 'N' ? Number : String)(Object.values(value)[0])
   const key = fc.oneof(SCALARS[type]).filter((value) => textOf(value) !== '')
   const pk = { S: IndexName }
-  const keys = new Map(fc.sample(key, { seed: 1, numRuns: 100 }).map((value) => [textOf(value), value]))
-  const items = fc.sample(attributes, { ...runs(1), numRuns: keys.size })
+  const keys = new Map((await fc.sample(key, { seed: 1, numRuns: 100 })).map((value) => [textOf(value), value]))
+  const items = await fc.sample(attributes, { ...runs(1), numRuns: keys.size })
   for (const [n, value] of [...keys.values()].entries())
     await sendToBoth(
       new PutItemCommand({ TableName, Item: { ...items[n], pk, sk: { N: `${n}` }, [IndexName]: value } }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { readMessage } from '../../../src/consumer/message.ts'
 import type { ConsumerQueue, SqsRecord } from '../../../src/consumer/queue.ts'
@@ -180,7 +180,7 @@ describe('an SQS message', () => {
 })
 
 describe('readMessage', () => {
-  it('never throws on arbitrary records, and always returns correctly typed fields', () => {
+  it('never throws on arbitrary records, and always returns correctly typed fields', async () => {
     const nasty = fc.oneof(json, fc.constant(undefined), fc.string({ unit: 'binary' }))
     const jsonText = json.map((value) => JSON.stringify(value))
     const one = fc.oneof(nasty, fc.record({ dataType: nasty, stringValue: nasty, binaryValue: nasty }))
@@ -191,7 +191,7 @@ describe('readMessage', () => {
     )
     const texts = { messageId: nasty, receiptHandle: nasty, eventSourceARN: nasty, body: fc.oneof(nasty, jsonText) }
     const record = fc.record({ ...texts, attributes, messageAttributes }, { requiredKeys: [] })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(nasty, record), (given) => {
         const message = readMessage(given as unknown as SqsRecord)
         const texts = [message.id, message.messageId, message.body, message.group, message.groupId, message.queueArn]

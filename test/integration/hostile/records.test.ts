@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { readRecord, type StreamRecord } from '../../../src/relay/stream-record.ts'
@@ -105,7 +105,7 @@ describe('a DynamoDB stream record', () => {
     expect(readRecord(record, { regions: new Set([REGION]), now }).kind).toBe(kind)
   })
 
-  it('with arbitrary content never makes `readRecord` throw', () => {
+  it('with arbitrary content never makes `readRecord` throw', async () => {
     const attribute = fc.oneof(json, fc.record({ S: json }), fc.record({ N: json }), fc.constant(undefined))
     const names = fc.constantFrom('pk', 'sk', 'shard', 'region', 'due', 'created')
     const image = fc.oneof(json, fc.dictionary(names, attribute))
@@ -113,7 +113,7 @@ describe('a DynamoDB stream record', () => {
     const eventName = fc.oneof(fc.constant('INSERT'), json)
     const given = fc.oneof(json, fc.record({ eventName, dynamodb: fc.oneof(json, fc.record(parts)) }))
     const at = { regions: new Set([REGION]), now: 1_700_000_000_000 }
-    fc.assert(
+    await fc.assert(
       fc.property(given, (record) => typeof readRecord(record as StreamRecord, at).kind === 'string'),
       { ...runs(1), numRuns: 1000 },
     )

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { outgoingMessage } from '../../../src/destination/destinations.ts'
 import { sha256 } from '../../../src/event/event.ts'
@@ -228,7 +228,7 @@ describe('an outbox row without the GSI sort key `due`', () => {
 describe('the outbox row parser `parseRow`', () => {
   const regions = new Set([REGION])
 
-  it('accepts only rows that are valid for SQS, and never throws on arbitrary items', () => {
+  it('accepts only rows that are valid for SQS, and never throws on arbitrary items', async () => {
     const attribute = fc.oneof(
       json,
       fc.constant(undefined),
@@ -243,7 +243,7 @@ describe('the outbox row parser `parseRow`', () => {
       any,
       any.map((changes) => ({ ...unorderedRow('k'), ...changes })),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(image, (given) => {
         const reading = parseRow(given as RowImage, regions)
         if (reading.kind !== 'pending') return
@@ -256,14 +256,14 @@ describe('the outbox row parser `parseRow`', () => {
     )
   })
 
-  it('derives distinct event ids from distinct primary keys when rows have no `id`', () => {
+  it('derives distinct event ids from distinct primary keys when rows have no `id`', async () => {
     const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
     const key = fc.tuple(part, part)
     const idOf = ([pk, sk]: readonly [string, string]) => {
       const reading = parseRow(foreign(pk, sk), regions)
       return reading.kind === 'pending' ? reading.row.id : expect.unreachable('not pending')
     }
-    fc.assert(
+    await fc.assert(
       fc.property(key, key, (one, other) => {
         fc.pre(`${one}` !== `${other}`)
         expect(idOf(one)).not.toBe(idOf(other))

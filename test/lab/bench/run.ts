@@ -78,7 +78,7 @@ function runPart(name: string, say: Say): Promise<readonly Figure[]> {
 async function measurePart(name: string, tell: (message: FromPart) => void): Promise<void> {
   const measure = await PARTS[name]?.()
   tell({ figures: (await measure?.((text) => tell({ say: text }))) ?? [] })
-  process.disconnect()
+  process.disconnect?.()
 }
 
 if (process.send === undefined) await main()

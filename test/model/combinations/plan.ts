@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { faultsOf } from '../simulator/fault-arbitraries.ts'
 import type { Fault } from '../simulator/faults.ts'
 

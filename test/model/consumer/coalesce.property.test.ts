@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { coalesce } from '../../../src/ledger/store/coalesce.ts'
 import { runs } from '../runs.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type HandlerContext, on } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'

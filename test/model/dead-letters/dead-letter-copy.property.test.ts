@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { deadLetterCopy } from '../../../src/consumer/dead-letter.ts'
 import { readMessage } from '../../../src/consumer/message.ts'
@@ -18,7 +18,7 @@ const attributes = fc.dictionary(fc.stringMatching(/^[a-z]{1,10}$/), text, { max
  */
 const room = fc.oneof(fc.constantFrom(0, 1), fc.nat({ max: 2000 }), fc.nat({ max: MAX_BYTES }))
 
-it('a message copied to the DLQ always fits the SQS size and attribute limits', () => {
+it('a message copied to the DLQ always fits the SQS size and attribute limits', async () => {
   const property = fc.property(attributes, room, text, (given, left, failure) => {
     const messageAttributes = Object.fromEntries(
       Object.entries(given).map(([name, stringValue]) => [name, { dataType: 'String', stringValue }]),
@@ -44,7 +44,7 @@ it('a message copied to the DLQ always fits the SQS size and attribute limits', 
     if (left >= 2000) expect(names).toContain(RERUN_ATTRIBUTE)
     if (!names.includes(RERUN_ATTRIBUTE)) expect(names).toEqual([])
   })
-  fc.assert(property, runs(100))
+  await fc.assert(property, runs(100))
 })
 
 function bytesOf(of: Readonly<Record<string, SqsAttribute>>): number {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { it } from 'vitest'
 import { type HandlerContext, on, permanentError } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'

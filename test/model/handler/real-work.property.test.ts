@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { type HandlerContext, on, permanentError, retryLater } from '../../../src/consumer/index.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** `strict` holds its group behind a dead letter, and can be renamed to `renamed`. `loose` goes on, and can be removed. */
 export const LANES = ['strict', 'loose'] as const

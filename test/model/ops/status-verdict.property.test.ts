@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type HandlerContext, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { readStatus } from '../../../src/ops/index.ts'
@@ -158,7 +158,7 @@ async function* observe(behave: Behavior, option: Option, plan: Plan) {
     const type = isShared && n % 3 > 0 ? 'order.seen' : 'order.placed'
     await shop.write({ type, key: String(n), group: plan.groups > 0 ? `g${n % plan.groups}` : undefined })
   }
-  for (const end = shop.clock.now() + 15 * MINUTE; shop.clock.now() < end; ) {
+  for (const end = shop.clock.now() + 15 * MINUTE; shop.clock.now() < end;) {
     await shop.run(plan.everyMs)
     if (plan.coldStarts) shop.deploy()
     const isDown = failedAt.length >= 10 && shop.clock.now() - Math.min(...failedAt) >= 10 * MINUTE

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Fault, FaultKind, Outage, Role } from '../simulator/faults.ts'
 import { HINT_PLANS } from '../simulator/hints.ts'
 import type { Act, EventType, Phase, Plan, Step, StreamPlan, Trait } from './plan.ts'

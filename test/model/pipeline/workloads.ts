@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { faultsAt, faultsOf, outageOf, partialOutage, STEPS, type Workload } from './arbitraries.ts'
 import type { Act, StreamPlan } from './plan.ts'
 

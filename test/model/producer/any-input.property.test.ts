@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib'
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { CloudEvent } from 'cloudevents'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { outgoingMessage } from '../../../src/destination/destinations.ts'
 import { createEventBridgePublisher } from '../../../src/destination/publishers/event-bridge-publisher.ts'
@@ -33,9 +33,9 @@ const name = fc
   .oneof(textOf([...SEPARATORS, '¦', 'é', 'e\u0301'], 3), fc.string({ unit: 'binary', maxLength: 128, size: 'max' }))
   .filter((text) => isName(text))
 
-it('different event keys, groups or sources never collide on an outbox partition key', () => {
+it('different event keys, groups or sources never collide on an outbox partition key', async () => {
   const owners = new Map<string, string>()
-  fc.assert(
+  await fc.assert(
     fc.property(source, name, (source, key) => {
       const forms = [
         { source, key },
@@ -93,8 +93,8 @@ it('any source, key, group and JSON payload passes through SQS and EventBridge u
   )
 })
 
-it('memberTexts returns the raw JSON text of each property of an object', () => {
-  fc.assert(
+it('memberTexts returns the raw JSON text of each property of an object', async () => {
+  await fc.assert(
     fc.property(fc.dictionary(anyText, json), fc.nat(2), (value, indent) => {
       const text = JSON.stringify(value, undefined, indent)
       expect([...memberTexts(text)].map(([key, member]) => [key, JSON.parse(member)])).toEqual(
@@ -105,7 +105,7 @@ it('memberTexts returns the raw JSON text of each property of an object', () => 
   )
 })
 
-it('parsing a corrupted message body or outbox row never throws', () => {
+it('parsing a corrupted message body or outbox row never throws', async () => {
   const own = encodeBody({
     id: '1',
     source: '/s',
@@ -130,7 +130,7 @@ it('parsing a corrupted message body or outbox row never throws', () => {
   const client = new EventBridgeClient(createFakeEventBridge().config)
   const bus = createEventBridgePublisher({ client, busName: 'b', detail: 'data' })
   const row = { pk: { S: 'a' }, sk: { S: 'b' }, shard: { S: 'p#00' }, region: { S: region } }
-  fc.assert(
+  await fc.assert(
     fc.property(withOddMember, flips, (bytes, changes) => {
       const packed = gzipSync(bytes)
       for (const target of [bytes, packed]) for (const [at, byte] of changes) target[at % target.length] = byte

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeBody, encodeBody } from '../../../src/event/codec.ts'
 import { canonicalJson, jsonText } from '../../../src/event/json.ts'
@@ -7,8 +7,8 @@ import { proves } from '../../support/project/cases.ts'
 import { runs } from '../runs.ts'
 
 describe('an event', () => {
-  it('is unchanged by a round trip through an SQS message body', proves('every-field-survives'), () => {
-    fc.assert(
+  it('is unchanged by a round trip through an SQS message body', proves('every-field-survives'), async () => {
+    await fc.assert(
       fc.property(event, fc.uuid(), ({ data: value, ...rest }, id) => {
         const body = encodeBody({ ...rest, id, dataText: jsonText(value, 'data') })
         expect(body).toMatch(/^[\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]*$/u)
@@ -23,8 +23,8 @@ describe('an event', () => {
 })
 
 describe('jsonText', () => {
-  it('writes any JSON value as JSON.stringify does', proves('json-semantics'), () => {
-    fc.assert(
+  it('writes any JSON value as JSON.stringify does', proves('json-semantics'), async () => {
+    await fc.assert(
       fc.property(data, (value) => jsonText(value, 'data') === JSON.stringify(value)),
       runs(1000),
     )
@@ -32,7 +32,7 @@ describe('jsonText', () => {
 })
 
 describe('canonicalJson', () => {
-  it('returns the same text regardless of property order, and different text for different values', () => {
+  it('returns the same text regardless of property order, and different text for different values', async () => {
     const reverse = (value: unknown): unknown => {
       if (Array.isArray(value)) return value.map(reverse)
       if (typeof value !== 'object' || value === null) return value
@@ -42,15 +42,15 @@ describe('canonicalJson', () => {
           .map(([key, member]) => [key, reverse(member)]),
       )
     }
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => canonicalJson(value) === canonicalJson(reverse(value))),
       runs(100),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => canonicalJson(JSON.parse(canonicalJson(value))) === canonicalJson(value)),
       runs(100),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => canonicalJson(value) !== canonicalJson([value])),
       runs(100),
     )
@@ -58,8 +58,8 @@ describe('canonicalJson', () => {
 })
 
 describe('decodeBody', () => {
-  it('never throws', () => {
-    fc.assert(
+  it('never throws', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           anyText,
@@ -73,7 +73,7 @@ describe('decodeBody', () => {
       fc.constantFrom('specversion', 'id', 'source', 'type', 'subject', 'sequence', 'data'),
       fc.oneof(fc.constant('1.0'), json),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(attributes, (body) => typeof decodeBody(JSON.stringify(body)).ok === 'boolean'),
       runs(100),
     )

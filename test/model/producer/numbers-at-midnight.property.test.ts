@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type StandardSchema, validateData } from '../../../src/event/define-event.ts'
 import { storedOrRefused } from '../../support/setups/stored-event.ts'

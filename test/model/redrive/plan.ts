@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
 import type { FaultPlan } from '../simulator/simulator.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { RowImage } from '../../../src/table/read-row.ts'
 import { orderedRow, relayedRow } from '../../support/outbox-rows.ts'

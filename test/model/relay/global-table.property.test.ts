@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { StreamRecord } from '../../../src/relay/index.ts'
 import type { RowImage } from '../../../src/table/read-row.ts'

@@ -1,5 +1,5 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { omitUndefined } from '../../../src/base/members.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { planRequests } from '../../../src/destination/sender.ts'
 import { proves } from '../../support/project/cases.ts'
@@ -14,8 +14,8 @@ describe('planRequests', () => {
   it(
     'builds batches within the size limits, with at most one event per group',
     proves('request-limits', 'group-never-overtaken'),
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(entries, limits, fc.uniqueArray(fc.constantFrom(...'abcdefgh')), (ready, limit, busy) => {
           const { requests, rest } = planRequests(ready, limit, new Set(busy))
           const taken = requests.flat()
@@ -37,11 +37,11 @@ describe('planRequests', () => {
     },
   )
 
-  it('eventually batches every event, keeping each group in order', () => {
-    fc.assert(
+  it('eventually batches every event, keeping each group in order', async () => {
+    await fc.assert(
       fc.property(entries, limits, (ready, limit) => {
         const sent: (typeof ready)[number][] = []
-        for (let left: readonly (typeof ready)[number][] = ready; left.length > 0; ) {
+        for (let left: readonly (typeof ready)[number][] = ready; left.length > 0;) {
           const { requests, rest } = planRequests(left, limit)
           sent.push(...requests.flat())
           left = rest

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { orderedRow, stateOf } from '../../support/outbox-rows.ts'
 import { arrivals } from '../../support/services/fake-queue.ts'

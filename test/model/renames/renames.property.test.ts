@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { permanentError } from '../../../src/index.ts'
 import { discard, redrive } from '../../../src/ops/index.ts'
@@ -124,7 +124,7 @@ it.each(RUNNERS)(
       if (runner !== 'worker' && missing().length > 0)
         expect(visible + invisible, site.transcript.text()).toBeGreaterThan(0)
 
-      for (const end = site.scheduler.now() + 2 * HOUR; missing().length > 0 && site.scheduler.now() < end; ) {
+      for (const end = site.scheduler.now() + 2 * HOUR; missing().length > 0 && site.scheduler.now() < end;) {
         await redriveTo(site, current)
         await site.until(() => missing().length === 0, 12 * MINUTE)
       }

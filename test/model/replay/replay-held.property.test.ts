@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { it } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
 import { listDeadLetters, type OutboxSystem, redrive, replay } from '../../../src/ops/index.ts'

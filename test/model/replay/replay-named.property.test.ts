@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { replay } from '../../../src/ops/replay/replay.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Fault, FaultKind, Outage, Role } from './faults.ts'
 
 /** For each role, the AWS operations into which a test injects faults. `any` matches every operation. */

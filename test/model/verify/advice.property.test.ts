@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { listDeadLetters, pause, redrive, resume, verify } from '../../../src/ops/index.ts'
 import { HOUR } from '../../support/durations.ts'

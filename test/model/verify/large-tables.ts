@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Fate, type LargeWorld, openLargeWorld } from './large-world.ts'
 
 /** Each group is a list of stretches: so many events in a row with one fate. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** Handlers with their types. `ship` holds its group behind a dead letter. Version 2 has renamed `mail`. */
 export const VERSIONS: readonly Readonly<Record<string, string>>[] = [

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { HOUR } from '../../support/durations.ts'
@@ -133,7 +133,7 @@ describe('the recheck of many losses on a small ledger', LONG, () => {
     const backlog = world.add('g', 'unfinished', 5000)
     const lost = world.add('other', 'unfinished', real)
     world.add('last', 'handled', 2000)
-    for (let seen = 0; seen < backlog.length; ) seen = (await world.invoke(SMALL_LEDGER)).seen ?? expect.fail()
+    for (let seen = 0; seen < backlog.length;) seen = (await world.invoke(SMALL_LEDGER)).seen ?? expect.fail()
 
     world.handle(backlog)
     const reports = await world.finishScan(SMALL_LEDGER)

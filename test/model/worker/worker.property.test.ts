@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
 import { encodeBody } from '../../../src/event/codec.ts'

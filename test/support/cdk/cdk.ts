@@ -97,7 +97,7 @@ export function synthesise(build: (stack: Stack) => void, props?: StackProps): T
 /** A function as a user may have it. */
 export function someFunction(scope: Construct, id = 'Handler', props: Partial<FunctionProps> = {}): LambdaFunction {
   return new LambdaFunction(scope, id, {
-    runtime: Runtime.NODEJS_24_X,
+    runtime: Runtime.NODEJS_26_X,
     handler: 'index.handler',
     code: Code.fromInline('exports.handler = async () => {}'),
     ...props,

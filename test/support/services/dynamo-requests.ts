@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** Generators of items and expressions. They draw from few values, so that conditions often hold, and sets overlap. */
 

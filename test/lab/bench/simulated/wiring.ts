@@ -137,7 +137,7 @@ function stackWith(app: App, props: TransactionalOutboxProps): Stack {
   const handler = new LambdaFunction(stack, 'ConsumerFunction', {
     code: Code.fromInline(' '),
     handler: 'index.handler',
-    runtime: Runtime.NODEJS_24_X,
+    runtime: Runtime.NODEJS_26_X,
     memorySize: 512,
     timeout: Duration.seconds(30),
   })

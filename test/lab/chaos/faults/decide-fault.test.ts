@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/cli/demo/chance.ts'
 import { runs } from '../../../model/runs.ts'
@@ -77,8 +77,8 @@ describe('An injected partial batch failure', () => {
     return part
   }
 
-  it('returns one response per PartiQL statement, including at least one error', () => {
-    fc.assert(
+  it('returns one response per PartiQL statement, including at least one error', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 25 }), (seed, count) => {
         const Statements = Array.from({ length: count }, (_, n) => ({ n }))
         const { forwarded, merge } = partOf('BatchExecuteStatement', { Statements }, seed)

@@ -5,7 +5,7 @@ import { ListTablesCommand } from '@aws-sdk/client-dynamodb'
 import { EventBridgeClient, ListEventBusesCommand } from '@aws-sdk/client-eventbridge'
 import { ListQueuesCommand } from '@aws-sdk/client-sqs'
 import type { Context } from 'aws-lambda'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, it, vi } from 'vitest'
 import { relayFromEnvironment } from '../../../../functions/runtime/relay-options.ts'
 import { clientSettings } from '../../../../src/aws/client-settings.ts'
@@ -73,7 +73,10 @@ async function startMoody(moods: readonly boolean[]): Promise<Server> {
 const LONGEST_MS = HANG_MS / 2
 
 it('the DynamoDB, SQS and EventBridge clients time out instead of hanging when the server does not respond', async () => {
-  const [moods = []] = fc.sample(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), { numRuns: 1, seed: 1 })
+  const [moods = []] = await fc.sample(fc.array(fc.boolean(), { minLength: 60, maxLength: 60 }), {
+    numRuns: 1,
+    seed: 1,
+  })
   const server = await startMoody(moods)
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   vi.stubEnv('AWS_REGION', 'eu-west-1')

@@ -70,19 +70,19 @@ describe('the `doctor` command', () => {
     expect(finding?.command).toMatch(/^a table with replicas cannot turn off/)
   })
 
-  it.each(['nodejs22.x', 'nodejs24.x'])('does not advise Node.js 24 for %s once that is deprecated too', (runtime) => {
+  it.each(['nodejs24.x', 'nodejs26.x'])('does not advise Node.js 26 for %s once that is deprecated too', (runtime) => {
     const at = (now: number, runtime: string) => {
       const relay = { ...fn('relay', { OUTBOX_TABLE: 'orders' }), runtime }
       const findings = checkDeployment({ ...sound, relay, now, sweptAt: now })
       return findings.filter(({ resource }) => resource === 'relay (relay)')
     }
-    const [april, may] = [Date.UTC(2028, 3, 1), Date.UTC(2028, 4, 1)]
-    expect(at(april, 'nodejs22.x')).toMatchObject([{ shell: expect.stringMatching(/--runtime nodejs24\.x$/) }])
+    const [april, may] = [Date.UTC(2029, 3, 1), Date.UTC(2029, 4, 1)]
+    expect(at(april, 'nodejs24.x')).toMatchObject([{ shell: expect.stringMatching(/--runtime nodejs26\.x$/) }])
 
     const [finding] = at(may, runtime)
     expect(finding?.command).toContain('a Node.js runtime that AWS still patches')
-    expect(`${finding?.property} ${finding?.command} ${finding?.shell}`).not.toContain('24')
-    expect(at(may, 'nodejs26.x')).toEqual([])
+    expect(`${finding?.property} ${finding?.command} ${finding?.shell}`).not.toContain('26')
+    expect(at(may, 'nodejs28.x')).toEqual([])
   })
 
   const findingOf = (drift: Partial<Deployment>) => {
