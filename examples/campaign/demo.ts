@@ -28,7 +28,7 @@ async function countSent() {
 await addRecipients.handler({ campaignId: 'spring', count })
 await startCampaign.handler({ campaignId: 'spring', subject: 'New teas' })
 const started = Date.now()
-for (let sent = 0; sent < count; ) {
+for (let sent = 0; sent < count;) {
   await setTimeout(5000)
   sent = await countSent()
   const { calls, refused, hung } = provider.counts

@@ -130,7 +130,7 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
     return undefined
 
   const table = createTable(kept(head))
-  for (let at = 0; at < entries.length; ) {
+  for (let at = 0; at < entries.length;) {
     const content = texts[at] ?? ''
     const others = texts.findIndex((text, n) => n > at && text !== content)
     const end = others === -1 ? entries.length : others

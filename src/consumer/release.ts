@@ -77,7 +77,7 @@ export async function release(
   }
 
   let { hold } = place
-  for (let vain = 0; vain < MAX_VAIN_WALKS; ) {
+  for (let vain = 0; vain < MAX_VAIN_WALKS;) {
     const state: Release = {
       dependencies,
       received,

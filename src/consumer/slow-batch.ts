@@ -73,7 +73,7 @@ export function watchGroups(
   }
 
   const freeInTime = async (stop: AbortSignal): Promise<void> => {
-    for (let failures = 0; done.size + kept.size > 0; ) {
+    for (let failures = 0; done.size + kept.size > 0;) {
       const pause = Math.min(LONGEST_PAUSE_MS, GATHER_MS * 4 ** failures)
       await clock.sleep(Math.max(pause, slowFrom - clock.now()), stop)
       // Stop after the invocation's deadline. Lambda may have frozen this process, and SQS may have redelivered the

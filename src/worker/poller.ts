@@ -172,7 +172,7 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       }
     },
     scanAll: async function* (run) {
-      for (let open = shards; open.length > 0; ) {
+      for (let open = shards; open.length > 0;) {
         const { entries, next } = await queryShards(run, open)
         yield* readyWork(entries)
         open = next

@@ -190,7 +190,7 @@ export function isUnfinished(slot: Slot): slot is HeldSlot {
 
 /** Yields the positions of a hold in order, and reads each page only when it is needed. */
 export async function* slotsOf(table: LedgerTable, hold: Hold): AsyncGenerator<Slot> {
-  for (let from = hold.head; from < hold.tail; ) {
+  for (let from = hold.head; from < hold.tail;) {
     const page = await readHoldPage(table, hold, from, from === hold.head ? FIRST_PAGE_EVENTS : undefined)
     yield* page
     from += page.length

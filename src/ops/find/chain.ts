@@ -120,7 +120,7 @@ export async function readCauses(
   most: number,
 ): Promise<readonly FoundEvent[]> {
   const causes: FoundEvent[] = []
-  for (let effect = event; effect.names?.cause !== undefined && causes.length < most; ) {
+  for (let effect = event; effect.names?.cause !== undefined && causes.length < most;) {
     // If an id was used twice, an event can seem to be its own ancestor.
     const causeId = effect.names.cause
     if ([event, ...causes].some(({ id }) => id === causeId)) break

@@ -145,7 +145,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
    * been consumed.
    */
   async function* rowsOf(key: RowKey, scanned?: Rows): AsyncGenerator<readonly [RowImage, number]> {
-    for (let rows = scanned ?? (await readFrom(key)); !isStopped(); ) {
+    for (let rows = scanned ?? (await readFrom(key)); !isStopped();) {
       // Without `group`, the scan reports these rows.
       if (group !== undefined) for (const image of rows.images) onRead?.(image)
       const selected = rows.images.filter((image) => fitsReplay(image, options))

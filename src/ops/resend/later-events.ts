@@ -104,7 +104,7 @@ async function searchGroup(context: Context, event: OlderEvent, handler: string,
   const after = Math.max(event.sequence, known?.newest ?? 0)
   let newest = after
 
-  for (let to = Number.MAX_SAFE_INTEGER; to > after; ) {
+  for (let to = Number.MAX_SAFE_INTEGER; to > after;) {
     const range = { from: formatSequence(after + 1), to: formatSequence(to), limit: ROWS_PER_READ, descending: true }
     const images = await readGroupItems(system, event, range)
     for (const image of images) {

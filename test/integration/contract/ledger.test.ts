@@ -213,7 +213,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
         const { ledger, request, claimed, clock, key, read } = await setup()
         await claimed()
         const attempts: number[] = []
-        for (let outcome: ClaimOutcome; ; ) {
+        for (let outcome: ClaimOutcome; ;) {
           clock.advance(LEASE_MS + 300_000)
           outcome = await ledger.claim(request({ alone: true }))
           if (outcome.status !== 'claimed') {

@@ -97,7 +97,7 @@ describe('the concurrency limit recipes', () => {
     for (const tenant of ['a', 'b']) for (const n of upTo(12)) await shop.write(eventOf(tenant, `${tenant}-${n}`))
     await shop.relayPending()
     const poll = async (): Promise<void> => {
-      for (let isBusy = true; isBusy; ) isBusy = await shop.deliver(batchSize)
+      for (let isBusy = true; isBusy;) isBusy = await shop.deliver(batchSize)
     }
     await Promise.all(upTo(batches).map(poll))
     expect(done).toBe(24)

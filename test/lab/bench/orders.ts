@@ -21,7 +21,7 @@ export function orderOf(bytes: number, seed: number) {
     currency: 'EUR',
     items,
   }
-  for (let size = JSON.stringify(order).length; size < bytes; ) {
+  for (let size = JSON.stringify(order).length; size < bytes;) {
     const digest = digestOf(seed, items.length)
     const numbers = Buffer.from(digest, 'hex')
     const item = {

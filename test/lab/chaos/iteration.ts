@@ -166,7 +166,7 @@ async function drain({ aws, left, pending, redrive }: Rig): Promise<void> {
   const { clock } = aws
   let moved = clock.now()
   let last = ''
-  for (let quiet = 0; quiet < 2 && clock.now() - moved < PATIENCE_MS; ) {
+  for (let quiet = 0; quiet < 2 && clock.now() - moved < PATIENCE_MS;) {
     const letters = Object.entries(left()).reduce((sum, [name, count]) => sum + (name.endsWith('-dead') ? count : 0), 0)
     const ledger = { client: aws.dynamo, tableName: aws.ledgerTable, clock }
     let stored = 0

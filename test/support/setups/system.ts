@@ -145,7 +145,7 @@ export async function startSystem(dynamo: DynamoDBClient, services: Record<strin
       first.queue.accept({ MessageBody, ...(fifo && { MessageGroupId, MessageDeduplicationId: clock.id() }) }),
     /** Delivers all that is due now or within `ms`. */
     run: async (ms = 0): Promise<void> => {
-      for (const end = clock.now() + ms; ; ) {
+      for (const end = clock.now() + ms; ;) {
         await relayPending()
         const since = clock.now()
         if ((await Promise.all(parts.map(deliver))).includes(true)) continue

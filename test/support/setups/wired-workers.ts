@@ -52,9 +52,9 @@ export function openWiredWorkers() {
   const requestsSoFar = (): number => executed + wire.requests.length
   /** Lets the time pass, from one sleep to the next, until `holds` returns true. False if it has not within `ms`. */
   const pass = async (ms: number, holds = (): boolean => false): Promise<boolean> => {
-    for (const end = clock.now() + ms; ; ) {
+    for (const end = clock.now() + ms; ;) {
       // Each write waits for one turn of the event loop, so that others can share its request.
-      for (let sent = -1; sent !== requestsSoFar(); ) {
+      for (let sent = -1; sent !== requestsSoFar();) {
         sent = requestsSoFar()
         for (let turn = 0; turn < 3; turn += 1) await new Promise((resolve) => setImmediate(resolve))
       }

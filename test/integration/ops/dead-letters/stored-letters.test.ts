@@ -297,7 +297,7 @@ it('paging through listDeadLetters returns each dead letter once, wherever it is
   for (const key of upTo(19, 9))
     shop.fake.table(shop.system.outboxTable).put(deadAs(unorderedRow(`${key}`), 'no') as never)
   const keys = []
-  for (let after = {}; ; ) {
+  for (let after = {}; ;) {
     const { items, next } = await listDeadLetters(shop.system, { limit: 2, ...after })
     keys.push(...items.map(({ key }) => Number(key)))
     if (next === undefined) break

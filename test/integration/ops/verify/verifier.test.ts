@@ -106,7 +106,7 @@ describe('the scheduled `verify` Lambda', () => {
     const ids = await loseSome(world, 7)
     const paged = slow(world)
     const twice = () => Promise.all([1, 2].map(() => world.invoke(paged, 3 * MINUTE)))
-    for (let isWhole = false; !isWhole; ) isWhole = (await twice()).some(({ seen }) => seen === undefined)
+    for (let isWhole = false; !isWhole;) isWhole = (await twice()).some(({ seen }) => seen === undefined)
     await expectLost(world, ids)
   })
 
