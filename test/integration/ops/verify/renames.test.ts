@@ -1,10 +1,11 @@
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { stillLost } from '../../../../src/ops/verify/accept.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
-import { HOUR, MINUTE } from '../../../support/durations.ts'
+import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
@@ -96,23 +97,41 @@ it('`verify` accepts a claim that a crash has left, if the other name had finish
   expect(await check(shop)).toMatchObject({ ok: true, unaccounted: 0 })
 })
 
+/** Checks a loss of `mail` again, as the verifier does with those that it has stored. */
+async function recheck(shop: WiredShop, id: string) {
+  const now = shop.clock.now()
+  const [recipient] = (await readRecipients(checkSystem('test', shop.system))).all
+  const lost = { id, consumer: 'c', handlers: ['c/mail'], source: 'shop', sentAt: now - DAY }
+  return stillLost({ times: () => ({ now, afterMs: 0 }) } as never, recipient, lost)
+}
+
+it('a stored loss does not pass to a name that has left the event to the other one', async () => {
+  const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
+  const [id] = await shop.order([1])
+  // A name that waits for the other leaves no row.
+  const Key = { pk: { S: id }, sk: { S: 'c/pay' } }
+  await shop.direct.dynamo.send(new DeleteItemCommand({ TableName: shop.ledgerTable, Key }))
+  expect(await recheck(shop, id)).toMatchObject({ handlers: ['c/mail', 'c/pay'] })
+
+  shop.fix()
+  shop.deploy({ names: ['charge', 'mail'] })
+  await shop.run(HOUR)
+  expect(shop.done.toSorted()).toEqual(['charge 1', 'mail 1'])
+  expect(await recheck(shop, id)).toBeUndefined()
+})
+
 it('a stored loss ends with its repair, although such a claim is left', async () => {
   const shop = openWiredShop({ names: ['pay', 'mail'], handler: { maxAttempts: 5 } })
   shop.failOnly('mail 1')
   const [id] = await shop.order([1])
   shop.fix()
   await crashAfterClaim(shop, () => shop.queue.purge())
-  const context = { times: () => ({ now: shop.clock.now(), afterMs: 0 }) } as never
-  const recheck = async () => {
-    const [recipient] = (await readRecipients(checkSystem('test', shop.system))).all
-    return stillLost(context, recipient, { id, consumer: 'c', handlers: ['c/mail'], source: 'shop' })
-  }
-  expect(await recheck()).toMatchObject({ handlers: ['c/mail'] })
+  expect(await recheck(shop, id)).toMatchObject({ handlers: ['c/mail'] })
 
   await verify(shop.system, { afterSeconds: 0, onEstimate: () => true, repair: ANN })
   await shop.run(HOUR)
   expect(shop.done).toEqual(['pay 1', 'mail 1'])
-  expect(await recheck()).toBeUndefined()
+  expect(await recheck(shop, id)).toBeUndefined()
 })
 
 it('`verify` reports such a claim if no name has finished the event, and its message is lost', async () => {
