@@ -7,13 +7,17 @@ import { SEND_TO_PARENT } from './script-messages.ts'
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
  * request id, and with the handler whose code has printed it. It also reports each loaded file to the parent process,
  * which watches those files for changes, and why the process ends.
- *
- * Reporting ES modules needs `registerHooks`, so before Node.js 22.15 only CommonJS files are reported.
  */
 const FOR_DEV = `
 ${REPORT_ENDING}
 describe = (error) => ({ message: describeThrown(error), childStack: String(error?.stack) })
-const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || sendToParent({ file })
+// Each file only once: what does not fit into the channel's buffer is lost if the process exits.
+const told = new Set()
+const tell = (file) => {
+  if (told.has(file) || /[\\\\/]node_modules[\\\\/]/.test(file)) return
+  told.add(file)
+  sendToParent({ file })
+}
 require('node:module').registerHooks?.({
   resolve: (specifier, context, next) => {
     const resolved = next(specifier, context)

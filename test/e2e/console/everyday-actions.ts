@@ -163,6 +163,8 @@ export async function placeLogLines(page: Page, folder: string): Promise<void> {
 export async function sendWithEnter(page: Page, folder: string): Promise<void> {
   await using _ = await openShop(page, folder, SHIP)
   await shows(page, 'No event of this type has been sent yet.')
+  // The form gets its type only once the consumer has loaded.
+  await page.locator('.send [name=type]:valid').waitFor()
   await page.locator('.send [name=source]').fill('shop')
   await page.locator('.send [name=data]').press('Enter')
   await page.locator('.send [name=key]').focus()
