@@ -46,6 +46,12 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the tests of upgrades run released commits
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 26
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: '3.15'
       - run: bash .ci/run ${{ matrix.job }}
 
   package:
@@ -56,6 +62,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 26
       - run: npm ci
       # Otherwise `postpack` removes these from the tarball, after npm has computed the checksum that it prints.
       - run: npm pkg delete scripts devDependencies allowScripts

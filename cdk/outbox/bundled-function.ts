@@ -186,10 +186,10 @@ export function bundleOf(sender: IFunction): BundleKind {
   return plainFunctions.has(sender) ? 'default' : 'all-destinations'
 }
 
-/** Bundles an ES module for Node 26, with the AWS SDK. */
+/** Bundles an ES module with the AWS SDK. It also runs on `nodejs24.x`, which an aspect may set. */
 export const BUNDLING: BundlingOptions = {
   format: OutputFormat.ESM,
-  target: 'node26',
+  target: 'node24',
   // Prefers the ES modules of the SDK, so that esbuild can remove unused code.
   mainFields: ['module', 'main'],
   minify: true,
