@@ -6,7 +6,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 
 - `DescribeEventBus` also takes the ARN of a bus;
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
-- a new table gets its time to live, and an update of a `GlobalTable` keeps the table;
+- a new table gets its time to live and its point-in-time recovery, and an update of a `GlobalTable` keeps the table;
 - a topic with `FifoTopic` is a FIFO topic;
 - the name of a nested stack ends in upper-case letters and digits;
 - in an update of a nested stack, an unchanged resource keeps its attributes, such as its ARN;
@@ -63,6 +63,7 @@ original = {
     "bus": eventbridge._describe_event_bus,
     "conditions": dynamodb._pq_conditions,
     "table": provisioners._ddb_create,
+    "global table": provisioners._ddb_global_table_create,
     "alarm": provisioners._cw_metric_alarm_record,
     "update": provisioners._update_resource,
 }
@@ -82,7 +83,16 @@ def create_table(logical_id, props, stack_name):
     name, attributes = original["table"](logical_id, props, stack_name)
     if "TimeToLiveSpecification" in props:
         dynamodb._update_ttl({"TableName": name, "TimeToLiveSpecification": props["TimeToLiveSpecification"]})
+    if "PointInTimeRecoverySpecification" in props:
+        recovery = props["PointInTimeRecoverySpecification"]
+        dynamodb._update_continuous_backups({"TableName": name, "PointInTimeRecoverySpecification": recovery})
     return name, attributes
+
+
+def create_global_table(logical_id, props, stack_name):
+    replica = props["Replicas"][0]
+    recovery = {key: value for key, value in replica.items() if key == "PointInTimeRecoverySpecification"}
+    return original["global table"](logical_id, {**props, **recovery}, stack_name)
 
 
 def create_topic(logical_id, props, stack_name):
@@ -130,7 +140,7 @@ eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
 lambda_svc.invalidate_worker = retire_workers
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
-    update=provisioners._ddb_update, update_with_logical_id=True
+    create=create_global_table, update=provisioners._ddb_update, update_with_logical_id=True
 )
 provisioners._ddb_create = create_table
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::Table"]["create"] = create_table
