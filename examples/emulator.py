@@ -8,6 +8,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
 - a new table gets its time to live and its point-in-time recovery, and an update of a `GlobalTable` keeps the table;
 - a topic with `FifoTopic` is a FIFO topic;
+- a function finds the AWS SDK, which Lambda's runtime includes;
 - the name of a nested stack ends in upper-case letters and digits;
 - in an update of a nested stack, an unchanged resource keeps its attributes, such as its ARN;
 - an update of a function lets its running invocations finish. A killed batch could stay invisible for 30 minutes;
@@ -34,7 +35,7 @@ if __name__ == "__main__":
         "AWS_DEFAULT_REGION": "eu-central-1",
         "AWS_EC2_METADATA_DISABLED": "true",
     }
-    # Functions inherit this environment, and must not reach your account.
+    # Neither the emulator nor its functions may reach your account.
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         del os.environ[name]
     os.environ.update(
@@ -139,6 +140,7 @@ def kill_when_idle(worker):
 eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
 lambda_svc.invalidate_worker = retire_workers
+lambda_runtime._HOST_PROCESS_ENV += ("HOME", "NODE_PATH", "AWS_EC2_METADATA_DISABLED")
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
     create=create_global_table, update=provisioners._ddb_update, update_with_logical_id=True
 )
