@@ -51,7 +51,7 @@ jobs:
           node-version: 26
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
-          python-version: '3.15'
+          python-version: "3.15"
       - run: bash .ci/run ${{ matrix.job }}
 
   package:
