@@ -10,10 +10,7 @@ export const BREAKS: Readonly<Record<'types' | 'commands' | 'json' | 'samples' |
   /** Fields of the CLI's `--json` output, and exit codes. */
   json: [],
   /** The release's tests of its manual's samples that fail with this version. */
-  samples: [
-    'timers: the error for a timer with a group names the recipe',
-    "without-cdk: the runbook's alarm on a consumer's errors has the settings of HandlerErrors",
-  ],
+  samples: [],
   /** The tests of the release's examples that fail with this version, and their compiler errors. */
   examples: [],
 }

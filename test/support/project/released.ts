@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 export const ROOT = join(import.meta.dirname, '../../..')
 
 /** The release whose programs, stacks and manual must work with this checkout, and that can run beside it. */
-export const LAST_RELEASE = '0.17.0'
+export const LAST_RELEASE = '0.18.0'
 
 /**
  * The commit of one release for each form of stored data, oldest first, with what sets it apart. Only the last one
@@ -35,8 +35,10 @@ const COMMITS = new Map([
   ['0.15.0', 'e3b06db5dd5a370e3d1fa482be52abdb4f3186df'],
   // A hold for each handler. Dead letters without `'hold'`, and those of workers, hold nothing.
   ['0.16.6', '63e66766a5e53a04d792d5e6c77007f17b93c4fd'],
-  // One hold for all handlers of a consumer, the holds of workers, and all later attributes.
+  // One hold for all handlers of a consumer, with a parked body for each handler, and the holds of workers.
   ['0.17.0', '118b278d603a27a213ab9102ea404d286cdf3074'],
+  // Parked bodies that handlers share, timers with a group, the list of versions, skipped events, and all later attributes.
+  ['0.18.0', '06fcaed7caf4e3d03e28710df161a7842977361b'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
@@ -84,7 +86,7 @@ export function folderOf(version: Release | 'main'): string {
 // biome-ignore lint/suspicious/noExplicitAny: the compiler does not see the types of released code
 export type Untyped = any
 
-/** Imports files of a version, and returns all their exports: `load('0.17.0', 'src/index.ts', 'src/ops/index.ts')`. */
+/** Imports files of a version, and returns all their exports: `load('0.18.0', 'src/index.ts', 'src/ops/index.ts')`. */
 export async function load(version: Release | 'main', ...files: string[]): Promise<Untyped> {
   const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folderOf(version), file)).href)))
   return Object.assign({}, ...modules)
