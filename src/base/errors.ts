@@ -137,10 +137,10 @@ export function isOutboxError(error: unknown, code?: ErrorCode): error is Outbox
 }
 
 /** Safely reads a property of a thrown value. Returns undefined if the property is missing, or if reading it throws. */
-export function propertyOf(thrown: unknown, member: string): unknown {
+export function propertyOf(thrown: unknown, member: string | symbol): unknown {
   if (!isObject(thrown)) return undefined
   try {
-    return (thrown as Readonly<Record<string, unknown>>)[member]
+    return (thrown as Readonly<Record<string | symbol, unknown>>)[member]
   } catch {
     return undefined
   }

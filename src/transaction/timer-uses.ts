@@ -1,8 +1,7 @@
-import { OutboxError } from '../base/errors.ts'
 import type { Cancel, TimerKey } from '../event/event.ts'
 import { invalidEvent, type ValidEvent } from '../event/validate.ts'
 import { timerRowKey } from '../table/timer-row.ts'
-import { splitAdvice } from './check-transaction.ts'
+import { splitAdvice, tooManyActions } from './check-transaction.ts'
 
 /**
  * A named timer that a call sets or clears. `draftIndex` is the index in `drafts` of the event to schedule, and is missing
@@ -46,9 +45,8 @@ export function timersOf(
   for (const [n, cancel] of cancels.entries()) if ('timer' in cancel) add({ ...cancel, path: `cancels[${n}]` })
 
   if (uses.size > MAX_TIMERS)
-    throw new OutboxError(
-      'INVALID_TRANSACTION',
-      `Not sent: the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. ${splitAdvice(isOfHandler)}.`,
+    throw tooManyActions(
+      `the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. ${splitAdvice(isOfHandler)}`,
     )
   return [...uses.values()]
 }
