@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 903_216,
-  sweeper: 897_935,
-  'all-destinations': 1_014_830,
-  verifier: 998_315,
-  relayAboveClients: 65_600,
-  consumerAboveClients: 227_100,
+  relay: 916_938,
+  sweeper: 911_164,
+  'all-destinations': 1_028_430,
+  verifier: 1_021_904,
+  relayAboveClients: 69_400,
+  consumerAboveClients: 254_400,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

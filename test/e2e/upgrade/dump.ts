@@ -7,7 +7,7 @@ import { RELEASES, type Release, ROOT, since } from '../../support/project/relea
  * so that old code need not run on today's dependencies. This runs the named releases, and adds the scenes that their
  * dumps lack:
  *
- *   DUMP=0.16.6,0.17.0 npm run test:upgrade
+ *   DUMP=0.17.0,0.18.0 npm run test:upgrade
  */
 
 const DUMP = process.env['DUMP']?.split(',') ?? []

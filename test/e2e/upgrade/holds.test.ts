@@ -16,7 +16,7 @@ const oldOps: typeof ops = await load(LAST_RELEASE, 'src/ops/index.ts')
 
 const ALL = { ...ANN, select: { all: true } } as const
 const names = ['mail', 'ship']
-/** This version parks an event of this many bytes with a shared body, which the last release cannot read. */
+/** An event of this many bytes is parked with a shared body. */
 const LARGE = 2000
 
 const doneBy = ({ done }: WiredShop, name: string): number[] =>
@@ -109,11 +109,7 @@ describe.each([0, LARGE])(
       const held = await openHeld({}, bytes)
       const { shop } = held
       shop.skip(MINUTE)
-      await command(held, oldOps).catch((error: unknown) => {
-        // It may stop at a shared body. The command of this version then does the rest.
-        expect([bytes, error]).toMatchObject([LARGE, { code: 'UNAVAILABLE' }])
-        return command(held, ops)
-      })
+      await command(held, oldOps)
       await shop.run(HOUR)
       expect(await heldGroups(shop)).toBe((await shop.listed()).length === 0 ? 0 : 1)
 
@@ -152,27 +148,21 @@ describe.each([0, LARGE])(
   },
 )
 
-it('`forget` of the last release fails for a shared body, which it cannot erase', async () => {
+it('`forget` of the last release erases a shared body', async () => {
   const { shop, ids } = await openHeld({}, LARGE)
-  const options = { ...ANN, undelivered: true }
-  await expect(oldOps.forget(shop.system, { id: ids[1] }, options)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await ops.forget(shop.system, { id: ids[1] }, options)
+  await oldOps.forget(shop.system, { id: ids[1] }, { ...ANN, undelivered: true })
   expect(shop.inTables('secret-2')).toEqual([])
 })
 
 describe('a consumer of the last release', () => {
-  it('stops at a shared body, and leaves the group to this version', async () => {
+  it('releases events with shared bodies', async () => {
     const { shop, head } = await openHeld({}, LARGE)
+    expect(sharedBodies(shop)).toHaveLength(4)
     shop.deploy({ api })
     await ops.redrive(shop.system, head)
     await shop.order([6], 'g')
     await shop.run(HOUR)
-    expect(shop.done).toEqual(['ship 1', 'mail 1'])
-    expect(sharedBodies(shop)).toHaveLength(4)
-
-    shop.deploy()
-    await shop.run(HOUR)
-    expect(shop.done.slice(2)).toEqual(runsOf(names, 2, 6))
+    expect(shop.done).toEqual(['ship 1', 'mail 1', ...runsOf(names, 2, 6)])
     expect(lastingItems(shop)).toEqual([])
   })
 

@@ -27,9 +27,9 @@ async function play(deployment: Parameters<WiredShop['deploy']>[0]) {
   return { first, warm, afterIdling, cold }
 }
 
-it('a healthy consumer makes the same requests as in the last release, except for one write after a deployment', async () => {
+it('a healthy consumer makes the same requests as in the last release', async () => {
   const released = await play({ api: await loadLastRelease() })
-  expect(await play({})).toEqual({ ...released, first: [...released.first, 'UpdateItem'].sort() })
+  expect(await play({})).toEqual(released)
 })
 
 it('the last release and this version take turns with a retried event, and then a rename repeats nothing', async () => {
@@ -51,16 +51,4 @@ it('the last release and this version take turns with a retried event, and then 
 
   expect(shop.done.toSorted()).toEqual(['book', 'mail'].flatMap((name) => [...'abcd'].map((key) => `${name} ${key}`)))
   expect(await shop.listed()).toEqual([])
-})
-
-it('the commands of the last release ignore the list of versions', async () => {
-  const { readStatus, verify } = await load(LAST_RELEASE, 'src/ops/index.ts')
-  const shop = openWiredShop()
-  shop.fix()
-  await shop.order(['a'])
-  await shop.run(MINUTE)
-  expect(shop.rows.items().some(({ sk }) => sk?.S?.startsWith('! versions'))).toBe(true)
-
-  expect(await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true, checked: 1 })
-  expect((await readStatus(shop.system)).handlers).toEqual([])
 })

@@ -18,6 +18,7 @@ describe.each(['the fake DynamoDB', 'a DynamoDB emulator'] as const)('on %s', (d
     [LAST_RELEASE, 'main', 'a generated default', { name: 'a' }],
     [LAST_RELEASE, 'main', 'both', STRIPPED],
     ['main', LAST_RELEASE, 'a generated default', { name: 'a' }],
+    ['main', LAST_RELEASE, 'both', STRIPPED],
     ['main', 'main', 'both', STRIPPED],
   ] as const)('a keyed write of %s and its retry by %s, with %s, are one event', async (from, to, _, data) => {
     const { deploy, finished } = await createWorld(from, database)
@@ -30,22 +31,6 @@ describe.each(['the fake DynamoDB', 'a DynamoDB emulator'] as const)('on %s', (d
     }
 
     await next.deliver()
-    expect(finished('mail')).toEqual(['a', 'a'])
-  })
-
-  // It compares a hash of the whole input, which this version must not store.
-  it('0.17.0 rejects the retry of a write that had a stripped property, and nothing is lost or doubled', async () => {
-    const { deploy, finished } = await createWorld('0.17.0', database)
-    const [old, current] = [await deploy('0.17.0'), await deploy('main')]
-
-    for (const event of KEYS) {
-      await write(current, STRIPPED, event)
-      await expect(write(old, STRIPPED, event)).rejects.toMatchObject(CONFLICT)
-      expect(await write(old, { name: 'a' }, event)).toMatchObject({ duplicate: true })
-      expect(await write(current, { ...STRIPPED, passwordHash: 'other' }, event)).toMatchObject({ duplicate: true })
-    }
-
-    await old.deliver()
     expect(finished('mail')).toEqual(['a', 'a'])
   })
 })

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
@@ -95,5 +96,25 @@ describe.each(changesSince('0.17.0'))('%s', (_, change) => {
     expect(await now.redrive()).toMatchObject({ done: 1 })
     await now.work()
     for (const names of [finished('ship'), finished('mail')]) expect(names).toEqual(['g1', 'g2'])
+  })
+})
+
+describe.each(changesSince('0.18.0'))('%s', (_, change) => {
+  it('a parked body that the handlers share reaches each of them whole, and leaves nothing', async () => {
+    const world = await takeOver(change, {
+      name: 'a shared body',
+      mail: HOLD,
+      play: async ({ old, troubles }) => {
+        const data = { name: 'g2', noise: randomBytes(1500).toString('base64') }
+        troubles.set('g1', 'dead')
+        await old.write(inGroup('g1'), { ...inGroup('g2'), data })
+        await old.deliver()
+        return data
+      },
+    })
+    await world.now.redrive()
+    await world.now.deliver()
+    expect(world.consumed).toMatchObject([{ data: { name: 'g1' } }, { data: world.left }, { data: world.left }])
+    expect(await itemsThatNeverExpire(world)).toEqual([])
   })
 })

@@ -122,3 +122,25 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
     expect(finished('mail')).toEqual(['g1', 'g2', 'g3'])
   })
 })
+
+describe.each(changesSince('0.18.0'))('%s', (_, change) => {
+  it('timers with a group join it in order, and can be moved', async () => {
+    const { now, clock, finished, consumed } = await takeOver(change, {
+      name: 'timers with a group',
+      play: async ({ old, clock }) => {
+        const dueIn = (minutes: number) => ({ group: 'g', deliverAt: clock.now() + minutes * MINUTE })
+        await old.write(order('first', { key: 'first', ...dueIn(1) }))
+        await old.deliver()
+        await old.write(order('second', { key: 'second', ...dueIn(30) }), order('old', { timer: 't', ...dueIn(30) }))
+      },
+    })
+    await now.write(order('moved', { timer: 't', group: 'g', deliverAt: clock.now() + 60 * MINUTE }))
+    // Without a stream, one sweep puts a timer into its group, and the next one sends it.
+    for (const minutes of [30, 30, 0]) {
+      clock.skip(minutes * MINUTE)
+      await now.deliver()
+    }
+    expect(finished('mail')).toEqual(['first', 'second', 'moved'])
+    expect(consumed).toMatchObject(Array(6).fill({ group: 'g' }))
+  })
+})

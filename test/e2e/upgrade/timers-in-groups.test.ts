@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
-import type { Untyped } from '../../support/project/released.ts'
+import { LAST_RELEASE, type Untyped } from '../../support/project/released.ts'
 import { context, createWorld, type Deployment, logger, order } from './world.ts'
 
-/** Timers with a group, beside the last release whose relay does not know them. */
+/** Timers with a group, beside the last release. */
 
 const NAMES = Array.from({ length: 40 }, (_, n) => `t${n}`)
 
 async function setTimers() {
-  const world = await createWorld('0.17.0')
-  const [old, now] = [await world.deploy('0.17.0'), await world.deploy('main')]
+  const world = await createWorld(LAST_RELEASE)
+  const [old, now] = [await world.deploy(LAST_RELEASE), await world.deploy('main')]
   const deliverAt = world.clock.now() + MINUTE
   await now.write(...NAMES.map((name) => order(name, { key: name, group: 'g', deliverAt })))
   const keys = NAMES.map((name) => ({ pk: `K#shop/${name}`, sk: '-' }))
@@ -23,11 +23,11 @@ async function setTimers() {
   return { ...world, old, now, receive, expectEachOnce, wakeUp: JSON.stringify({ kind: 'wake-up', keys }) }
 }
 
-describe('a relay of 0.17.0', () => {
-  it('sends each timer once, without its group', async () => {
+describe('a relay of the last release', () => {
+  it('sends each timer once, in its group', async () => {
     const { old, expectEachOnce } = await setTimers()
     await old.deliver()
-    expect((await expectEachOnce()).filter(({ group }) => group !== undefined)).toEqual([])
+    expect((await expectEachOnce()).filter(({ group }) => group !== 'g')).toEqual([])
   })
 
   it.each([0, 1, 2, 5, 10, 20, 50, 100])(
@@ -64,7 +64,7 @@ describe('a relay of 0.17.0', () => {
   })
 })
 
-it('a producer of 0.17.0 cancels a timer with a group, and is too late once that has fired', async () => {
+it('a producer of the last release cancels a timer with a group, and is too late once that has fired', async () => {
   const { old, now, finished } = await setTimers()
   const cancel = async (key: string) => (await old.outbox.transact({ cancels: [{ source: 'shop', key }] })).cancels
   expect(await cancel('t0')).toMatchObject([{ status: 'canceled' }])
