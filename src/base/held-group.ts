@@ -17,7 +17,7 @@ export type HeldGroup = {
   /** Where the event failed, as `consumer/handler`. */
   readonly handler: string
   /** If it is `parked`, the dead letter is already gone but the group was not resumed. Redrive the group to resume it. */
-  readonly state?: 'dead' | 'parked' | 'retrying' | 'waiting' | 'running' | 'done' | 'unknown'
+  readonly state?: 'dead' | 'parked' | 'retrying' | 'waiting' | 'running' | 'handled' | 'unknown'
   /** When the event became a dead letter, in epoch milliseconds. */
   readonly since: number
   /** How many events are waiting behind the dead letter. An event that waits for several handlers counts once. */

@@ -12,7 +12,7 @@ import type { EventNote } from '../ops/show/event-notes.ts'
 import { userFrames } from '../ops/show/frame-text.ts'
 import { type EventView, type InternalEventView, notSentText } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
-import { stateNameInCounts, stateNameInHandler, stateNameInOutbox } from '../ops/state-names.ts'
+import { stateNameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
 import type { DeadItem, PartialEventNames } from '../ops/stored-messages/dead-item.ts'
 import { type HandlerProgress, handlersWithoutRow, progressText } from '../ops/wiring/handler-progress.ts'
@@ -91,7 +91,7 @@ function rowFields({
 }: RowSummary): readonly Field[] {
   return [
     ['created', created === undefined ? undefined : formatTime(created)],
-    ['due', state === 'waiting' && due !== undefined ? formatTime(due) : undefined],
+    ['due', state === 'scheduled' && due !== undefined ? formatTime(due) : undefined],
     ['expires', expires === undefined ? undefined : formatTime(expires * 1000)],
     ['sent again', redrives > 0 ? pluralize(redrives, 'time') : undefined],
     ['accepted by', accepted.join(', ') || undefined],
@@ -102,7 +102,7 @@ function rowFields({
 
 function blockerText(blocker: Blocker): string {
   const { id, handler, reason } = blocker
-  const state = blocker.redriven ? stateNameInHandler('redriven') : stateNameInCounts(handler, blocker.state)
+  const state = blocker.redriven ? 'redriven' : blocker.state
   return `${shellQuote(id)} (${namesText(blocker)}), ${headwayText(state, blocker)} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 

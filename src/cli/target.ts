@@ -1,6 +1,5 @@
 import { omitUndefined } from '../base/members.ts'
-import { stateNameInCounts } from '../ops/state-names.ts'
-import { createTally, type Tally } from '../ops/tally.ts'
+import type { Tally } from '../ops/tally.ts'
 import { undefinedIfEmpty, type WithSkippedChecks } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Block, indented, printToStderr, verbatim } from './report.ts'
@@ -24,11 +23,7 @@ export function printTarget(io: Io, { system, region }: TargetSystem): void {
 }
 
 export function describeTarget(target: TargetSystem, tally: Tally): Block {
-  const named = createTally()
-  for (const [handler, states] of Object.entries(tally.counts()))
-    for (const [state, events] of Object.entries(states)) named.add(handler, stateNameInCounts(handler, state), events)
-
-  const handlers = Object.entries(named.counts()).map(([handler, states]) => {
+  const handlers = Object.entries(tally.counts()).map(([handler, states]) => {
     const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
     return `${handler}: ${counts.join(', ')}`
   })

@@ -179,6 +179,7 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
   const { cursor, firstCursor: _, streak: __, turn, failure, deferral, ...unchanged } = row
   return {
     ...unchanged,
+    state: stateNameOfRow(row),
     ...(isDeclined(row) && { declined: true }),
     ...omitUndefined({
       failure: reasonOf(row),

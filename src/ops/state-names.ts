@@ -3,19 +3,9 @@ import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './row-summary.ts'
 
 /*
- * The names of event states, which docs/concepts.md explains. Above the ledger, code decides by these names, and prints
- * them. Stored rows and documented results have other values, such as `done`, or `waiting` for a scheduled row. Only
- * this file translates between the two. Also used in the browser.
+ * The names of event states, which docs/concepts.md explains. Screens, `--json` and the library all use them. This file
+ * derives them from the finer states of rows. Also used in the browser.
  */
-
-const IN_OUTBOX = {
-  waiting: 'scheduled',
-  pending: 'pending',
-  worker: 'pending',
-  relayed: 'relayed',
-  canceled: 'canceled',
-  dead: 'dead',
-} as const satisfies Record<RowState, string>
 
 const IN_HANDLER = {
   none: 'not started',
@@ -33,8 +23,11 @@ const IN_HANDLER = {
   moved: 'moved',
 } as const satisfies Record<LedgerState, string>
 
-export type NameInOutbox = (typeof IN_OUTBOX)[RowState] | 'discarded' | 'forgotten'
+export type NameInOutbox = Exclude<RowState, 'worker'> | 'discarded' | 'forgotten'
 export type NameInHandler = (typeof IN_HANDLER)[LedgerState]
+
+/** An event that waits for a worker is pending, like one that waits for the relay. */
+const pendingOr = (state: RowState): NameInOutbox => (state === 'worker' ? 'pending' : state)
 
 type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'forgotten'>>
 
@@ -44,7 +37,7 @@ type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'for
  */
 export function stateNameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
   if (forgotten !== undefined) return 'forgotten'
-  return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
+  return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : pendingOr(state)
 }
 
 /** A symbol, so that the mark does not become a field of `--json`. */
@@ -63,7 +56,7 @@ export function stateNameInChain(
 ): NameInOutbox | undefined {
   if (event.state === undefined) return undefined
   if (event.forgotten) return 'forgotten'
-  return event[DISCARDED] ? 'discarded' : IN_OUTBOX[event.state]
+  return event[DISCARDED] ? 'discarded' : pendingOr(event.state)
 }
 
 /** Returns the display name of an event's state in a handler. Pass `stateOf(row)`. */
@@ -73,32 +66,12 @@ export function stateNameInHandler(state: LedgerState): NameInHandler {
 
 type ListingItem = { readonly state?: OpenState | 'unknown' | undefined; readonly redriven?: unknown }
 
-/**
- * Returns the display name of the state of a `listRetries` or `listDeadLetters` item. `unknown` means that its ledger
- * row is gone.
- */
-export function stateNameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
-  if (redriven) return 'redriven'
-  return state === 'done' ? 'handled' : state
-}
-
-/** The key under which documented results count a state. `done` stands for `handled`. */
+/** The state of a listed event. `unknown` means that its ledger row is gone. */
 export type ItemState = OpenState | 'unknown' | 'redriven'
 
-/** Only for counts in documented results. To decide something, use {@link stateNameInListing}. */
-export function itemState({ state = 'dead', redriven }: ListingItem): ItemState {
+/** Returns the state of a `listRetries` or `listDeadLetters` item. */
+export function stateNameInListing({ state = 'dead', redriven }: ListingItem): ItemState {
   return redriven ? 'redriven' : state
-}
-
-/**
- * Commands return counts keyed by state. This translates such a key into its display name, for example `done` into
- * `handled`. `where` is what was counted: a handler's name, or `outbox`. Keys that are not states are returned
- * unchanged.
- */
-export function stateNameInCounts(where: string, key: string): string {
-  const names: Readonly<Record<string, string>> =
-    where === 'outbox' ? IN_OUTBOX : { ...IN_HANDLER, new: IN_HANDLER.none, done: IN_HANDLER.handled }
-  return names[key] ?? key
 }
 
 /** Display names for counts that are not event states. They must differ from all state names, to avoid confusion. */
@@ -114,6 +87,6 @@ export const COUNT_NAMES = {
 
 /** Every name that these functions can return. */
 export const STATE_NAMES = {
-  outbox: [...new Set<NameInOutbox>([...Object.values(IN_OUTBOX), 'discarded', 'forgotten'])],
+  outbox: ['scheduled', 'pending', 'relayed', 'canceled', 'dead', 'discarded', 'forgotten'] satisfies NameInOutbox[],
   handler: [...new Set<NameInHandler>(Object.values(IN_HANDLER))],
 } as const

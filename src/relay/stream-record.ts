@@ -120,7 +120,7 @@ export function readRecord(record: StreamRecord, at: { regions: RegionFilter; no
 /** If a stream record inserts a scheduled event in one of these Regions, returns its key and due time. Never throws. */
 export function readTimer(record: StreamRecord, regions: RegionFilter): IndexEntry | undefined {
   const image = record?.eventName === 'INSERT' ? record.dynamodb?.NewImage : undefined
-  if (rowState(textOf(image?.['shard'])) !== 'waiting' || !regions.has(textOf(image?.['region']) ?? ''))
+  if (rowState(textOf(image?.['shard'])) !== 'scheduled' || !regions.has(textOf(image?.['region']) ?? ''))
     return undefined
   const key = keyOf(image)
   const due = numberOf(image?.['due'])

@@ -4,17 +4,17 @@ import type { Call } from './call.ts'
 import type { InternalItem, InternalWrite } from './item-forms.ts'
 
 /**
- * The state of an event that a caller wants to cancel. `waiting`: it is still scheduled. `canceled`: another call has
+ * The state of an event that a caller wants to cancel. `scheduled`: it has not fired yet. `canceled`: another call has
  * already canceled it. `too-late`: it has fired, or was never scheduled. `unknown`: no such event is stored.
  */
-export type CancelState = 'waiting' | 'canceled' | 'too-late' | 'unknown'
+export type CancelState = 'scheduled' | 'canceled' | 'too-late' | 'unknown'
 
 /** Returns whether the event in an unmarshalled outbox row can still be canceled, as a `CancelState`. */
 export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined): CancelState {
   if (row === undefined) return 'unknown'
   const state = rowState(row['shard'] as string | undefined, row['canceled'])
   if (state === 'canceled') return row['id'] === undefined ? 'unknown' : state
-  return state === 'waiting' ? state : 'too-late'
+  return state === 'scheduled' ? state : 'too-late'
 }
 
 /**

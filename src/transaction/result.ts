@@ -1,5 +1,5 @@
 import { omitUndefined } from '../base/members.ts'
-import type { Cancel, EventKey } from '../event/event.ts'
+import type { Cancel } from '../event/event.ts'
 import { rowKey } from '../table/row.ts'
 import type { Call, Draft } from './call.ts'
 import type { CancelState } from './cancel-row.ts'
@@ -41,38 +41,31 @@ function eventResult(call: Call, { positions, findings, timers }: WriteAttempt, 
   const { id, deliverAt } = call.drafts[n] as Draft
   if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }
 
-  const previous = timer && (timer.state === 'waiting' ? 'canceled' : timer.state)
+  const previous = timer && (timer.state === 'scheduled' ? 'canceled' : timer.state)
   const written = { id, inserted: true, ...omitUndefined({ sequence: positions[n]?.sequence, previous }) }
   if (deliverAt === undefined) return { ...written, state: 'pending' }
-  return { ...written, state: 'waiting', deliverAt: new Date(deliverAt).toISOString() }
+  return { ...written, state: 'scheduled', deliverAt: new Date(deliverAt).toISOString() }
 }
 
 /**
- * Builds one result for each entry in `cancels`. An event that was still scheduled gets the status `ifWaiting`:
+ * Builds one result for each entry in `cancels`. An event that was still scheduled gets the status `ifScheduled`:
  * `canceled` if the call was committed, or `skipped` if the call was a duplicate.
  */
 function cancelResults(
   call: Call,
   attempt: WriteAttempt,
-  ifWaiting: CancelResult['status'],
+  ifScheduled: CancelResult['status'],
 ): Omit<CommitResult, 'events'> {
-  if (call.cancels.length === 0) return { tooLate: [] }
+  if (call.cancels.length === 0) return {}
 
-  const tooLate = new Map<string, EventKey>()
   const cancels = call.cancels.map((cancel): CancelResult => {
-    const { key, state } = foundFor(cancel, attempt)
-    const event = { ...cancel, key }
-    if (state === 'too-late') tooLate.set(rowKey(event).pk, event)
-    return { ...cancel, status: state === 'waiting' ? ifWaiting : state }
+    const state = stateFoundFor(cancel, attempt)
+    return { ...cancel, status: state === 'scheduled' ? ifScheduled : state }
   })
-  return { tooLate: [...tooLate.values()], cancels }
+  return { cancels }
 }
 
-function foundFor(
-  cancel: Cancel,
-  { findings, timers }: WriteAttempt,
-): { readonly key: string; readonly state: CancelState } {
-  if (!('timer' in cancel)) return { key: cancel.key, state: findings.cancels.get(rowKey(cancel).pk) ?? 'waiting' }
-  const stored = timers.find(({ source, timer }) => source === cancel.source && timer === cancel.timer)
-  return { key: stored?.pointer?.eventKey ?? '', state: stored?.state ?? 'unknown' }
+function stateFoundFor(cancel: Cancel, { findings, timers }: WriteAttempt): CancelState {
+  if (!('timer' in cancel)) return findings.cancels.get(rowKey(cancel).pk) ?? 'scheduled'
+  return timers.find(({ source, timer }) => source === cancel.source && timer === cancel.timer)?.state ?? 'unknown'
 }

@@ -61,7 +61,7 @@ export async function readScheduledSince(
 
   return keys.map((key) => {
     const row = key && rows.get(key.pk)
-    return cancelStateOf(row) === 'waiting' ? Number(row?.['created']) : undefined
+    return cancelStateOf(row) === 'scheduled' ? Number(row?.['created']) : undefined
   })
 }
 
@@ -130,7 +130,7 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
   const moving: RowAction = { path, key, holds: 'pointer', expected: pointer?.call, write: { Put } }
 
   const old = eventOf(timer)
-  if (old === undefined || state !== 'waiting') return [moving]
+  if (old === undefined || state !== 'scheduled') return [moving]
 
   const isAlreadyTargeted = others.some((other) => other.key.pk === old.key.pk)
   if (isAlreadyTargeted) return [moving]
@@ -156,7 +156,7 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   if (draft !== undefined) return { ...row, eventKey: draft.event.key ?? draft.id, eventId: draft.id }
   return {
     ...row,
-    cleared: state === 'waiting' ? 'canceled' : state,
+    cleared: state === 'scheduled' ? 'canceled' : state,
     ...omitUndefined({ eventKey: pointer?.eventKey }),
   }
 }

@@ -7,6 +7,7 @@ import type { NamedEvent } from '../../ops/forget/summarize-event.ts'
 import type { UnreachableEvent } from '../../ops/forget/unreachable.ts'
 import { formatTime } from '../../ops/format.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
+import { stateNameInOutbox } from '../../ops/state-names.ts'
 import { hasLedger } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, STOPPED, systemCommand } from '../command.ts'
@@ -137,8 +138,8 @@ const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === '
 function tallyOf({ events = [] }: ForgetReport): Tally {
   const tally = createTally()
   for (const { state, handlers = [], queuedFor = [] } of events) {
-    if (state !== undefined) tally.add('outbox', state)
-    for (const name of queuedFor) tally.add(name, 'none')
+    if (state !== undefined) tally.add('outbox', stateNameInOutbox({ state }))
+    for (const name of queuedFor) tally.add(name, 'not started')
     for (const handler of handlers) tally.add(handler.name, handler.state)
   }
   return tally

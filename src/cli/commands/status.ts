@@ -6,7 +6,7 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { formatDuration, formatTime } from '../../ops/format.ts'
 import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
 import type { InternalConcern } from '../../ops/notice.ts'
-import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
+import { COUNT_NAMES } from '../../ops/state-names.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import { isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
@@ -95,18 +95,13 @@ export function describeStatus(status: InternalStatus, outboxTable: string | und
 }
 
 function describeCounts(status: InternalStatus, outboxTable: string | undefined): Block {
-  const { at, pending, waiting, workers, dead, sweepers, consumers, verified } = status
+  const { at, pending, scheduled, workers, dead, sweepers, consumers, verified } = status
   const outbox: readonly (readonly [string, string])[] = [
     ['outbox table', outboxTable ?? ''],
     ['pending', rows(pending)],
-    ...(waiting.nextAt === undefined
+    ...(scheduled.nextAt === undefined
       ? []
-      : [
-          [
-            stateNameInOutbox({ state: 'waiting' }),
-            `${rows(waiting)}, the next at ${formatTime(waiting.nextAt)}`,
-          ] as const,
-        ]),
+      : [['scheduled', `${rows(scheduled)}, the next at ${formatTime(scheduled.nextAt)}`] as const]),
     ...workers.map(({ source, ...open }): [string, string] => [`workers ${source}`, rows(open)]),
     ['dead', rows(dead)],
     ...sweepers.map(({ region, agoMs, pending: seen }): [string, string] => [

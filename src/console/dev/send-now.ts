@@ -26,7 +26,7 @@ export async function sendNow(system: CheckedSystem, relay: RelayOptions, id: st
   if (!isText(id)) throw invalidSetting('id', 'must be the id of a scheduled event')
   const listed = (await searchIndex(system, (entry) => (entry.id ?? id) === id)).find((one) => one.id === id)
   const row = listed && (await readRow(system, listed))
-  if (row?.summary.id !== id || row.summary.state !== 'waiting') throw new OutboxError('INVALID_USE', NOT_SCHEDULED)
+  if (row?.summary.id !== id || row.summary.state !== 'scheduled') throw new OutboxError('INVALID_USE', NOT_SCHEDULED)
 
   const { pk, sk, shard } = row.summary
   const deps = await wireRelay('dev', relay)()

@@ -49,24 +49,19 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
     result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName }) => {
-      // Print the state `handled` as `done`, because users' scripts wait for `: done` in this output.
-      const printed = (result: string): string =>
-        stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
-
       const why = failure === undefined ? '' : `: ${failure}`
       // Print the error's class on its own line if the failure message does not start with it. That happens with a
       // subclass of `Error` that sets no `name`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
-      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`
+      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${text}${why}\n${thrownAs}`
 
       const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined
       const hasNewStack = stack.length > 0 && isNew(`${name}${cause}${stackOf(thrown && withoutIds(thrown))}`)
       if (hasNewStack) print(printable(line + stack.join('')))
-      else if (folds || isPlanned)
-        repeats.print(printable(`${name}: ${printed(textWithoutPages)}${cause}`), printable(line))
+      else if (folds || isPlanned) repeats.print(printable(`${name}: ${textWithoutPages}${cause}`), printable(line))
       else print(printable(line))
     },
     stop: () => {

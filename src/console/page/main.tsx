@@ -46,7 +46,7 @@ function Screens() {
     { address: '/', name: 'Overview' },
     { address: '/retries', name: 'Retries', count: status && retriesIn(status), state: 'retrying' },
     { address: '/dead-letters', name: 'Dead letters', count: totals?.dead, state: 'dead' },
-    { address: '/timers', name: 'Scheduled', count: status?.waiting.count, state: '' },
+    { address: '/timers', name: 'Scheduled', count: status?.scheduled.count, state: '' },
     { address: '/verify', name: 'Verify', count: status?.verified?.unaccounted, state: 'bad' },
   ]
 

@@ -95,7 +95,7 @@ function contains(name: string | undefined, text: string): boolean {
 
 /** Lists the scheduled events (timers), the soonest first. */
 export async function listTimers(system: CheckedSystem): Promise<EventList> {
-  const { rows, more } = await listRows(system, { state: 'waiting', limit: MAX_TIMERS })
+  const { rows, more } = await listRows(system, { state: 'scheduled', limit: MAX_TIMERS })
   return { events: await withLabels(system, rows.map(lineOf)), more }
 }
 
@@ -135,7 +135,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
     listDeadLetters(system, { limit }),
     // Without their sources, only a scan finds the rows of workers.
     system.workerSources?.length ? listRows(system, { state: 'worker', limit }) : { rows: [], more: false },
-    ...(['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state, limit })),
+    ...(['pending', 'scheduled', 'dead'] as const).map((state) => listRows(system, { state, limit })),
   ])
 
   const items = [...retries.items, ...dead.items]

@@ -16,7 +16,7 @@ export type Figure = {
 }
 
 export function figuresOf(status: Status): readonly Figure[] {
-  const { pending, waiting, workers, consumers, dead, paused, planned } = status
+  const { pending, scheduled, workers, consumers, dead, paused, planned } = status
   const totals = totalsOf(status)
   const queues = consumers.map(({ queue }) => queue)
   const { count: unstarted = 0, bound } = paused?.unstarted ?? {}
@@ -34,7 +34,7 @@ export function figuresOf(status: Status): readonly Figure[] {
     },
     { name: 'dead', count: totals.dead, more: dead.capped, bad: true },
     { name: 'parked', count: totals.parked, bad: true },
-    { name: 'scheduled', count: waiting.count, more: waiting.capped },
+    { name: 'scheduled', count: scheduled.count, more: scheduled.capped },
   ]
 }
 

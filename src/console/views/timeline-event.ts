@@ -95,7 +95,7 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
   const { state, created = 0, due = 0, failure, history } = row
   if (state === 'dead')
     steps.push({ at: created, stateName: 'dead', text: 'dead in the outbox table', ...omitUndefined({ failure }) })
-  if (state === 'waiting') steps.push({ at: due, stateName: 'scheduled', text: 'will be sent' })
+  if (state === 'scheduled') steps.push({ at: due, stateName: 'scheduled', text: 'will be sent' })
   return [...steps, ...history.map(actStep)]
 }
 

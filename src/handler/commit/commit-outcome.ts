@@ -46,7 +46,7 @@ export function recoveredResult(unanswered: readonly UnansweredCommit[], outcome
   const isInRow = ({ events }: CommitResult): boolean =>
     events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))
   const found = unanswered.find((one) => one.cursor === cursor && (cursor !== undefined || isInRow(one.result)))
-  return found?.result ?? { events: [], tooLate: [] }
+  return found?.result ?? { events: [] }
 }
 
 /**

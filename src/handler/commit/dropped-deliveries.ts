@@ -27,7 +27,7 @@ export function logDroppedDeliveries(logger: Logger, events: readonly NewEvent[]
 function warningFor(wanted: NewEvent['deliverAt'], { inserted, state, deliverAt }: EnqueuedEvent): string | undefined {
   if (wanted === undefined) {
     if (state === 'canceled') return CANCELED
-    return state === 'waiting' ? STILL_WAITING : undefined
+    return state === 'scheduled' ? STILL_WAITING : undefined
   }
   const isDropped = inserted ? state === 'canceled' : parseTime(wanted)?.at !== parseTime(deliverAt)?.at
   return isDropped ? DROPPED : undefined

@@ -91,7 +91,7 @@ export const isDone = isAnyOf('handled', 'discarded', 'forgotten', 'moved')
  * The state shown in lists. `waiting` means postponed without using up an attempt. `parked` means not tried yet,
  * because an earlier dead letter is blocking the group.
  */
-export type OpenState = 'retrying' | 'waiting' | 'running' | 'parked' | 'dead' | 'done'
+export type OpenState = 'retrying' | 'waiting' | 'running' | 'parked' | 'dead' | 'handled'
 
 const LISTED_AS = {
   running: 'running',
@@ -102,15 +102,15 @@ const LISTED_AS = {
   exhausted: 'dead',
   dead: 'dead',
   redriven: 'dead',
-  handled: 'done',
-  discarded: 'done',
-  forgotten: 'done',
-  moved: 'done',
+  handled: 'handled',
+  discarded: 'handled',
+  forgotten: 'handled',
+  moved: 'handled',
 } as const satisfies Record<Exclude<LedgerState, 'none'>, OpenState>
 
 /**
  * Maps a row's detailed state to the simpler one that lists show. For example, `exhausted` and `redriven` both appear
- * as `dead`.
+ * as `dead`. All finished rows appear as `handled`, because the GSI does not say how they ended.
  */
 export function openState(row: StateAttributes): OpenState {
   return LISTED_AS[stateOf(row)]

@@ -34,7 +34,7 @@ export type OpenEntry = LedgerKey &
   Pick<LedgerRow, 'event' | 'queue'> & {
     /**
      * The event's state. Two values describe a leftover SQS message in the ledger: `unknown` if its ledger row is
-     * missing, and `done` if its event is finished.
+     * missing, and `handled` if its event is finished.
      */
     readonly state: OpenState | 'unknown'
     /**

@@ -21,7 +21,7 @@ export type ChainEvent = PartialEventNames &
     readonly cause?: string
     readonly writtenBy?: string
     /**
-     * The state of the outbox row, where `waiting` means scheduled. Absent if the row has expired, or is in another
+     * The state of the outbox row. Absent if the row has expired, or is in another
      * outbox.
      */
     readonly state?: RowState

@@ -32,7 +32,7 @@ export async function findSuspectQueues(
 
   const findProgress = progressAmong(system, recipients)
   const owed = events
-    .filter(({ row }) => row?.summary.state !== 'waiting')
+    .filter(({ row }) => row?.summary.state !== 'scheduled')
     .flatMap((event) => findProgress(beforeErasure(event)).owedBy)
 
   const mayHaveCopy = (consumer: Recipient, event: FoundEvent): boolean => {

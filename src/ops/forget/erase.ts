@@ -13,7 +13,7 @@ import { rememberBody } from '../stored-messages/match-copy.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 
-const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'waiting', 'worker'])
+const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'scheduled', 'worker'])
 
 const isUnsent = (row: RowSummary | undefined): boolean =>
   row !== undefined && UNDELIVERED.has(row.state) && row.forgotten === undefined

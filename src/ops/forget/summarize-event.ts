@@ -10,7 +10,7 @@ import { isUndelivered } from './erase.ts'
 /** An event and its state before `forget` ran. */
 export type NamedEvent = PartialEventNames & {
   readonly id: string
-  /** The state of the event's outbox row, if it has one. `waiting` means scheduled. */
+  /** The state of the event's outbox row, if it has one. */
   readonly state?: RowState
   /**
    * The event's state in each handler. `name` is `consumer/handler`. The state `unknown` means that the ledger still

@@ -17,7 +17,7 @@ type Range = Omit<Parameters<typeof openEntries>[1], 'list'>
 
 /** A finished event keeps its position until the release cleans up, but no longer counts. */
 export function isInHold({ state, row }: OpenEntry): boolean {
-  return state !== 'done' && placeInHold(row) !== undefined
+  return state !== 'handled' && placeInHold(row) !== undefined
 }
 
 /** Returns the holds that these entries of the list `dead` are in. */

@@ -152,8 +152,8 @@ function* aboutOutbox(
   { outboxTable }: Pick<OutboxSystem, 'outboxTable'>,
   unrouted: readonly RowSummary[],
 ): Generator<InternalConcern> {
-  const { at, sweepers, pending, waiting, workers, dead, consumers } = facts
-  const mayHaveOnlyWorkers = consumers.length + pending.count + waiting.count === 0
+  const { at, sweepers, pending, scheduled, workers, dead, consumers } = facts
+  const mayHaveOnlyWorkers = consumers.length + pending.count + scheduled.count === 0
   const hasOnlyWorkers = mayHaveOnlyWorkers && workers.length > 0
   // Idle workers leave no row in the index, so only the operator can tell that there are any.
   const ifWorkers = mayHaveOnlyWorkers ? '. If you have only workers, name their sources with --worker-source' : ''
@@ -187,7 +187,7 @@ function* aboutOutbox(
   const noRoute = names.length === 0 ? '' : `. No route takes ${names.join(', or ')}`
   for (const concern of overdue(pending, 'a pending event', 'pending'))
     yield { ...concern, text: concern.text + failingText(sweepers) + noRoute }
-  yield* overdue(waiting, 'a scheduled event', 'scheduled')
+  yield* overdue(scheduled, 'a scheduled event', 'scheduled')
   for (const rows of workers)
     yield* overdue(
       rows,

@@ -10,11 +10,12 @@ import { readSent, type SentRecord } from '../../table/sent.ts'
  * Why a replay did not send a selected event.
  *
  * - `pending`: the event, or an earlier one in its group, has not been delivered yet.
- * - `waiting`: the event is scheduled for later.
+ * - `scheduled`: the event's `deliverAt` has not come yet.
  * - `expired`: TTL may already have deleted later events of its group, so it could overwrite newer data.
  * - `refused`: its outbox row cannot be parsed, or the queue rejected the event.
  */
-export type SkipReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
+export type SkipReason =
+  'pending' | 'scheduled' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
 /** A row that can be resent, with the record of its delivery. Times are in epoch milliseconds. */
 export type DeliveredRow = PendingRow & {
@@ -35,7 +36,7 @@ export function deliveredRow(
   const { shard, canceled, forgotten, accepted, origin, region } = image
   const state = rowState(textOf(shard), canceled)
   if (forgotten !== undefined) return 'forgotten'
-  if (state === 'waiting' || state === 'canceled') return state
+  if (state === 'scheduled' || state === 'canceled') return state
   if (state === 'worker') return 'pending'
   if (state !== 'relayed' && (accepted === undefined || origin !== undefined)) return state
   if (isDiscarded(image) && !withDiscarded) return 'discarded'

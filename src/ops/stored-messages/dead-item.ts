@@ -3,7 +3,7 @@ import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { OpenState } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { type ItemState, itemState } from '../state-names.ts'
+import { type ItemState, stateNameInListing } from '../state-names.ts'
 
 /** The human-readable identifiers of an event. They are all absent for a message that is not an event. */
 export type PartialEventNames = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
@@ -81,7 +81,7 @@ export function createCounts(): {
   return {
     add: (item) => {
       const states = counts.get(item.handler) ?? {}
-      const state = itemState(item)
+      const state = stateNameInListing(item)
       counts.set(item.handler, { ...states, [state]: (states[state] ?? 0) + 1 })
     },
     read: () => (counts.size === 0 ? undefined : Object.fromEntries(counts)),

@@ -37,7 +37,7 @@ export async function describeHeldGroups(
 async function heldInConsumers({ dynamo, ledgerTable, clock }: LocalAwsConnection): Promise<readonly HeldGroup[]> {
   const unfinished: OpenEntry[] = []
   for await (const entry of listOpen({ client: dynamo, tableName: ledgerTable, clock }, { list: 'dead' }))
-    if (entry.state !== 'done') unfinished.push(entry)
+    if (entry.state !== 'handled') unfinished.push(entry)
 
   const members = unfinished.map(({ id, name, state, since, event, row }) => ({
     item: { ...event, id, handler: name, state, since },

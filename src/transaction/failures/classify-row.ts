@@ -35,7 +35,7 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
     case 'pointer':
       return { found: compare(row?.['call'] === expected) }
     case 'replaced':
-      return { found: compare(row?.['id'] === expected && cancel === 'waiting') }
+      return { found: compare(row?.['id'] === expected && cancel === 'scheduled') }
     case 'cancel':
       return { found: compare(cancel === expected), cancel }
     default:
@@ -60,6 +60,6 @@ function classifyEventRow({ drafts }: Call, { holds, draftIndex }: RowAction, ro
 function stateOf({ sequence, shard, canceled, due }: Item): ExistingEvent {
   if (typeof sequence === 'number') return { sequence, state: 'stored' }
   const state = rowState(shard as string | undefined, canceled)
-  if (state === 'waiting') return { state, deliverAt: new Date(Number(due)).toJSON() }
+  if (state === 'scheduled') return { state, deliverAt: new Date(Number(due)).toJSON() }
   return { state: state === 'worker' ? 'pending' : state }
 }

@@ -26,7 +26,7 @@ export function mayHaveCommittedLate(attempt: WriteAttempt, retry: RetryPlan): b
 }
 
 function foundInsteadOfWaiting({ actions }: WriteAttempt, { findings }: RetryPlan, state: CancelState): boolean {
-  return actions.some(({ key, expected }) => expected === 'waiting' && findings?.cancels.get(key.pk) === state)
+  return actions.some(({ key, expected }) => expected === 'scheduled' && findings?.cancels.get(key.pk) === state)
 }
 
 /**

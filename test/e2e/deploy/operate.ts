@@ -79,9 +79,9 @@ async function purgeMails(order: string, group?: string): Promise<void> {
 /** The timer of an unpaid order would be purged with the mails. */
 async function untilNoTimerIsNear(): Promise<void> {
   const isQuiet = async (): Promise<boolean> => {
-    const { waiting, pending, consumers } = (await outbox<OutboxStatus>('status')).json
+    const { scheduled, pending, consumers } = (await outbox<OutboxStatus>('status')).json
     const isEmpty = pending.count === 0 && consumers.every(({ queue }) => queue.visible + queue.inFlight === 0)
-    return isEmpty && (waiting.nextAt ?? Infinity) > systemClock.now() + PURGE_MS
+    return isEmpty && (scheduled.nextAt ?? Infinity) > systemClock.now() + PURGE_MS
   }
   await eventually('the timers that are nearly due', isQuiet, PAYMENT_MS / 1000)
 }

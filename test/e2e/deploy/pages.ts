@@ -76,7 +76,7 @@ async function typeLine(line: string, folder: string): Promise<void> {
   if (DEV_FLAG.test(line)) return typeBesideDev(line, folder)
   // The reader sends an event on its page, or in the shell that it starts.
   const send = line.endsWith(' -- bash') ? ` <<< ${JSON.stringify(SEND)}` : line.includes(' -- ') ? '' : ` -- ${SEND}`
-  if (name === 'dev') return typeUntil(line + send, /\w+\/[\w-]+ \(.*: done/, folder)
+  if (name === 'dev') return typeUntil(line + send, /\w+\/[\w-]+ \(.*: handled/, folder)
   // These end with 1 if something needs attention.
   const looks = /^(status|dead-letters|doctor|verify)$/.test(name) && (name === 'verify' || !line.includes('--yes'))
   // `logs tail` needs version 2 of the AWS CLI. The emulator has version 1.

@@ -45,7 +45,7 @@ export async function upgradeStack(folder: string): Promise<string> {
     const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--yes', ...SYSTEM)
     assert.deepEqual([code, json.done > 0], [0, true])
     await eventually('each handler to finish each event once', async () => {
-      assert.deepEqual(await countEvents(), { pending: 0, waiting: 3, queued: 0, dead: 0 })
+      assert.deepEqual(await countEvents(), { pending: 0, scheduled: 3, queued: 0, dead: 0 })
       const { Items = [] } = await dynamo.send(new ScanCommand({ TableName: EffectsTable }))
       assert.deepEqual(
         Items.map(({ pk, ship, mail }) => `${pk} ${ship} ${mail}`).sort(),
@@ -86,17 +86,17 @@ async function leaveEvents(tableName: string, mappings: { stream: string; queue:
   await enableMapping(mappings.stream, false)
   keys.push(...(await write('pending', { group: 'ann' })))
   await write('tomorrow', { deliverAt: new Date(Date.now() + 86_400_000) })
-  await expectEvents({ pending: 3, waiting: 3 })
+  await expectEvents({ pending: 3, scheduled: 3 })
   return [...keys, ...(await write('soon', { deliverAt: new Date(Date.now() + 30_000) }))]
 }
 
 async function countEvents() {
   const {
     pending,
-    waiting,
+    scheduled,
     consumers: [shop],
   } = (await outbox<OutboxStatus>('status', ...SYSTEM)).json
   assert(shop)
   const [queued, dead] = [shop.queue, shop.deadLetters].map(({ visible, inFlight }) => visible + inFlight)
-  return { pending: pending.count, waiting: waiting.count, queued, dead }
+  return { pending: pending.count, scheduled: scheduled.count, queued, dead }
 }

@@ -119,7 +119,7 @@ export async function useCdkProject(folder: string, shell: Shell): Promise<void>
   const dev = 'node_modules/.bin/dynamodb-outbox dev --port 0 --no-open'
   await typeUntil(
     `${dev} ship-order-lambda.mts --table orders=orderId -- node --import tsx place-order.ts`,
-    /function_request_id.*shipping\/ship \(.*: done/s,
+    /function_request_id.*shipping\/ship \(.*: handled/s,
     folder,
   )
 

@@ -243,7 +243,9 @@ describe.each(changesSince('0.1.0-first-build'))('%s', (_, change) => {
           await old.outbox.transact(cancel('a', 'unwritten'))
         },
       })
-      expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({ tooLate: [] })
+      expect(await now.outbox.transact(cancel('a', 'b'))).toMatchObject({
+        cancels: [{ status: 'canceled' }, { status: 'canceled' }],
+      })
       await now.write(later('unwritten', clock.now()))
       expect(await now.write(keyed)).toMatchObject({ duplicate: true })
       await now.deliver()

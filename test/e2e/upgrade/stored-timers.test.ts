@@ -42,7 +42,7 @@ describe.each(changesSince('0.1.0-third-build'))('%s', (_, change) => {
       },
     })
     await now.outbox.transact({ events: [timer(clock, 'moved', 'b')], cancels: [{ source: 'shop', timer: 'c' }] })
-    for (const { api } of [peer, now]) expect((await api.listRows(system, { state: 'waiting' })).rows).toHaveLength(3)
+    for (const { api } of [peer, now]) expect((await api.listRows(system, { state: 'scheduled' })).rows).toHaveLength(3)
     await now.deliver()
     expect(finished('mail')).toEqual([])
     clock.skip(60 * MINUTE)

@@ -99,10 +99,10 @@ it('`list --state` takes `scheduled`, and rejects the ambiguous `waiting`', asyn
     code: EXIT.refused,
     err: expect.stringMatching(/--state\s+scheduled.*--state\s+retrying/s),
   })
-  const rows = [{ id: ids.scheduled, state: 'waiting' }]
+  const rows = [{ id: ids.scheduled, state: 'scheduled' }]
   expect(JSON.parse((await type('list --json --state scheduled')).out)).toMatchObject({ rows })
   expect(await listRows(system, { state: 'scheduled' })).toMatchObject({ rows })
-  expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ waiting: 1 })
+  expect(JSON.parse((await type(`forget ${ids.scheduled} --json`)).out).target.counts.outbox).toEqual({ scheduled: 1 })
 })
 
 it('`list` labels an event erased by `forget` as "forgotten"', async () => {

@@ -97,7 +97,7 @@ describe('repeatable filter flags such as --type and --group', () => {
     const { rows, items } = await json(
       'list --state pending --state scheduled --state retrying --handler shop/one --handler shop/two',
     )
-    expect(rows).toMatchObject([{ state: 'pending' }, { state: 'waiting' }])
+    expect(rows).toMatchObject([{ state: 'pending' }, { state: 'scheduled' }])
     expect(items).toHaveLength(8)
     expect((await type('list --state pending --state scheduled')).out).toMatch(/^State pending:\n.*State scheduled:\n/s)
     expect((await listRetries(system, { handler: ['shop', 'shop/one'] })).items).toHaveLength(12)

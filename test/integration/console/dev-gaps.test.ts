@@ -45,7 +45,7 @@ it('`dev` warns once about each mistake that would only show up in AWS', async (
   })
   onTestFinished(dev.stop)
   const isOver = (): boolean =>
-    printed.match(/: done/g)?.length === 4 && printed.match(/No handler takes/g)?.length === 2
+    printed.match(/: handled/g)?.length === 4 && printed.match(/No handler takes/g)?.length === 2
   await waitFor(isOver, { describe: () => printed })
 
   const lines = gapsIn([printed]).sort()
@@ -113,7 +113,7 @@ it('`dev` warns of a dropped response, of transact in a handler, of an invalid u
     explain: String,
   })
   onTestFinished(dev.stop)
-  await waitFor(() => printed.match(/: done/g)?.length === 2, { describe: () => printed })
+  await waitFor(() => printed.match(/: handled/g)?.length === 2, { describe: () => printed })
   const warned = await waitFor(() => (existsSync(appLog) && readFileSync(appLog, 'utf8')) || undefined)
   expect(gapsIn([printed, warned]).sort()).toEqual([
     expect.stringContaining('A handler of loans calls `transact`'),

@@ -64,7 +64,7 @@ it('`dev` runs an app that uses worker threads, child processes, its own SQS que
     /^local: TO$/m,
     /^pino: hello,later file,shell,local$/m,
     ...['a thread', 'a fork', 'a child'].map((part) => new RegExp(`^${part} has run$`, 'm')),
-    /shipping\/ship \(\d+ ms\): done/,
+    /shipping\/ship \(\d+ ms\): handled/,
     /QueueDoesNotExist.*\nA queue is missing. Start this command with --queue/,
   ]
   const describe = (): string => `${expected.filter((line) => !line.test(out))} in ${out}${err}`

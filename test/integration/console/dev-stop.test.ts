@@ -43,7 +43,7 @@ it('under `dev`, `discard --related` stops scheduled follow-up events for a cons
     explain: String,
   })
   onTestFinished(dev.stop)
-  await waitFor(() => printed.join('').includes(': done'))
+  await waitFor(() => printed.join('').includes(': handled'))
   await writeFile(saved, '')
   await waitFor(() => printed.join('').includes('has ended'))
   const { status, stdout } = JSON.parse(await readFile(saved, 'utf8'))

@@ -90,7 +90,7 @@ it('`dev` attributes log output to the right event when handlers run concurrentl
   const app = `import { createOutbox } from ${source('index.ts')}
     for (const _ of [1, 2]) await createOutbox().transact({ events: Array(60).fill({ source: 's', type: 't', data: 1 }) })`
   const { dev, until } = await start(write('mail.mjs', handler), [process.execPath, write('app.mjs', app)])
-  const printed = await until((text) => text.match(/: done$/gm)?.length === 120)
+  const printed = await until((text) => text.match(/: handled$/gm)?.length === 120)
   const sent = [...printed.matchAll(/^sent (\S+) (\d+)$/gm)]
   expect(new Set(sent.map(([, , pid]) => pid)).size).toBe(5)
   for (const [line, id] of sent.slice(0, 3)) {

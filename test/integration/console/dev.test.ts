@@ -63,8 +63,8 @@ const MISTAKES = [
     consumer(FAIL_AS_CLASS),
     'gave up after 2 attempts: Error: no tea\n  thrown as OutOfStock\n',
   ],
-  ['a retry succeeds', consumer(FAIL_ONCE), 'ms): done\n'],
-  ['a handler throws after ctx.commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
+  ['a retry succeeds', consumer(FAIL_ONCE), 'ms): handled\n'],
+  ['a handler throws after ctx.commit', consumer(FAIL_AFTER_COMMIT), 'handled, but it threw after ctx.commit'],
 ] as const
 
 it.each(sampleOf(MISTAKES, 3))('`dev` prints a clear message when %s', async (_, code, message) => {

@@ -35,7 +35,7 @@ const READ_ARN = "context.invokedFunctionArn.split(':')"
 const READ_RECORD = 'event.Records[0].messageId'
 const EXPLAINED = /calls its function with an empty batch, and that call failed: .*'messageId'.*`event\.Records\[0\]`/s
 const AWAIT_ADVICE = /to \.mts .* or set "type": "module"/
-const DONE = 'ms): done'
+const DONE = 'ms): handled'
 
 function open(files: Files, { hasTsx = true } = {}) {
   const workspace = openWorkspace(files)

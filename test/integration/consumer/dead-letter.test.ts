@@ -142,7 +142,7 @@ describe('dead letters', () => {
     kit.wire.around = (_, send) => (state.effects > 0 ? Promise.reject(new Error('gone')) : send())
     await kit.redriveAll()
     await kit.invoke()
-    expect(await kit.list('dead')).toMatchObject([{ state: 'done', row: { expires: NEVER_EXPIRES } }])
+    expect(await kit.list('dead')).toMatchObject([{ state: 'handled', row: { expires: NEVER_EXPIRES } }])
     kit.wire.around = (_, send) => send()
     await kit.drain()
     expect(state.effects).toEqual(1)

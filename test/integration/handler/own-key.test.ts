@@ -80,6 +80,6 @@ it.each<[string, Partial<NewEvent>]>([
   ['the same key in another source', { source: 'billing' }],
 ])('a poll continues with %s', async (_, change) => {
   const { shop, outcomes } = await commitOnce(POLL, (deliverAt) => [{ ...POLL, deliverAt, ...change }])
-  expect(outcomes).toMatchObject([{ events: [{ inserted: true, state: 'waiting' }] }])
+  expect(outcomes).toMatchObject([{ events: [{ inserted: true, state: 'scheduled' }] }])
   expect(await shop.listed()).toEqual([])
 })

@@ -476,7 +476,7 @@ describe('`ctx.commit` of an event without a time, whose key was scheduled befor
 
   it.each([
     ['canceled', 'It is never sent'],
-    ['waiting', 'is scheduled for later'],
+    ['scheduled', 'is scheduled for later'],
   ])('warns if that event is %s', async (state, text) => {
     const shop = openShop()
     await shop.outbox.transact({ events: [{ ...keyed, deliverAt: shop.clock.now() + DAY }] })

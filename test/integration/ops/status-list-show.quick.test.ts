@@ -35,7 +35,7 @@ describe('readStatus', () => {
     const status = await readStatus(world.system)
     expect(status).toMatchObject({
       pending: { count: 2, capped: false },
-      waiting: { count: 2, capped: false, nextAt: now + 3_600_000 },
+      scheduled: { count: 2, capped: false, nextAt: now + 3_600_000 },
       dead: { count: 1, capped: false },
       sweepers: [{ region, at, pending: 2 }],
       consumers: [{ name: 'shop', queue: { visible: 0, inFlight: 0 }, deadLetters: { visible: 1, inFlight: 0 } }],
@@ -71,10 +71,10 @@ describe('listRows', () => {
     expect(JSON.stringify(rows)).not.toContain('"of"')
     expect(more).toBe(false)
     expect((await listRows(world.system, { state: 'dead' })).rows).toMatchObject([{ key: 'dead', failure: 'refused' }])
-    const waiting = await listRows(world.system, { state: 'waiting' })
-    expect(waiting.rows).toMatchObject([{ key: 'reminder', state: 'waiting' }])
+    const waiting = await listRows(world.system, { state: 'scheduled' })
+    expect(waiting.rows).toMatchObject([{ key: 'reminder', state: 'scheduled' }])
     const ref = { id: waiting.rows[0]?.id ?? '' }
-    expect(await showEvent(world.system, ref)).toMatchObject({ row: { state: 'waiting', due: now + 3_600_000 } })
+    expect(await showEvent(world.system, ref)).toMatchObject({ row: { state: 'scheduled', due: now + 3_600_000 } })
     expect(await resolveIds(world.system, [ref.id.slice(0, 8)])).toEqual([ref.id])
     const limited = await listRows(world.system, { state: 'pending', limit: 1 })
     expect(limited).toMatchObject({ rows: [{ key: 'g 7' }], more: true })

@@ -20,7 +20,7 @@ describe.each([
     const show = async () => showEvent(shop.system, (await findTimer(shop.system, UNPAID)) as { id: string })
     expect((await listRows(shop.system, { state: 'scheduled' })).rows).toMatchObject([{ id, group }])
     for (const view of [await show(), await showEvent(shop.system, { id })])
-      expect(view).toMatchObject({ id, event: GROUP, row: { state: 'waiting' } })
+      expect(view).toMatchObject({ id, event: GROUP, row: { state: 'scheduled' } })
 
     await shop.fire()
     const fired = { id, event: { ...GROUP, sequence: expect.any(Number) }, row: { state: 'relayed' } }

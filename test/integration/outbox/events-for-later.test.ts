@@ -50,15 +50,18 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     return store.fire([{ ...key, shard: scheduledShard(key) }], clock.now(), new AbortController().signal)
   }
 
-  it('are stored as `waiting`, or as `pending` if they are already due', async () => {
+  it('are stored as `scheduled`, or as `pending` if they are already due', async () => {
     await outbox.transact({ events: [timeout(), { ...order, deliverAt: new Date(clock.now()) }] })
     expect(await table.get(rowKey(ref))).toMatchObject({ due: { N: String(clock.now() + HOUR) } })
-    expect([await stateAt(ref), await stateAt(order)]).toEqual(['waiting', 'pending'])
+    expect([await stateAt(ref), await stateAt(order)]).toEqual(['scheduled', 'pending'])
   })
 
   it('stay canceled if the producer writes the same event again', async () => {
     const [first] = (await write('order', { events: [timeout()] })).events
-    expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({ isWritten: true, tooLate: [] })
+    expect(await write('payment', { cancels: [ref, ref] })).toMatchObject({
+      isWritten: true,
+      cancels: [{ status: 'canceled' }, { status: 'canceled' }],
+    })
     expect(await stateAt(ref)).toBe('canceled')
     expect(await write('order', { events: [timeout()] })).toMatchObject({
       duplicate: true,
@@ -71,24 +74,30 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
     expect(await fire()).toEqual(['stale'])
   })
 
-  it("are listed in the result's `tooLate` field if they have fired before they are canceled", async () => {
+  it('have the status `too-late` if they have fired before they are canceled', async () => {
     await outbox.transact({ events: [timeout()] })
     expect(await fire()).toEqual(['written'])
     expect(await fire()).toEqual(['stale'])
     const payment = { events: [order], cancels: [ref, { source: 'shop', key: 'other' }] }
-    expect(await write('payment', payment)).toMatchObject({ duplicate: false, isWritten: true, tooLate: [ref] })
-    expect(await write('payment', payment)).toMatchObject({ duplicate: true, tooLate: [ref] })
+    expect(await write('payment', payment)).toMatchObject({
+      duplicate: false,
+      isWritten: true,
+      cancels: [{ ...ref, status: 'too-late' }, { status: 'unknown' }],
+    })
+    expect(await write('payment', payment)).toMatchObject({
+      duplicate: true,
+      cancels: [{ ...ref, status: 'too-late' }, { status: 'unknown' }],
+    })
     expect(await stateAt(ref)).toBe('pending')
     expect(await outbox.transact({ cancels: [ref] })).toEqual({
       duplicate: false,
       events: [],
-      tooLate: [ref],
       cancels: [{ ...ref, status: 'too-late' }],
     })
   })
 
   it('are never delivered if the cancellation is committed before the event is written', async () => {
-    expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ tooLate: [] })
+    expect(await outbox.transact({ cancels: [ref] })).toMatchObject({ cancels: [{ status: 'unknown' }] })
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: false, isWritten: true })
     expect(await stateAt(ref)).toBe('canceled')
     expect(await write('order', { events: [timeout()] })).toMatchObject({ duplicate: true })
@@ -96,7 +105,9 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
 
   it('are the only events that the `cancels` option can stop', async () => {
     await outbox.transact({ events: [{ ...order, group: 'g' }] })
-    expect(await outbox.transact({ cancels: [order] })).toMatchObject({ tooLate: [{ source: 'shop', key: 'order/1' }] })
+    expect(await outbox.transact({ cancels: [order] })).toMatchObject({
+      cancels: [{ source: 'shop', key: 'order/1', status: 'too-late' }],
+    })
     await outbox.transact({ cancels: [ref] })
     const call = outbox.transact({ events: [{ ...ref, type: 't', group: 'g', data: 1 }] })
     expect((await call).events).toMatchObject([{ inserted: true, state: 'pending' }])
@@ -109,7 +120,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
       throw networkError()
     }
     const answer = await outbox.transact({ cancels: [ref], send })
-    expect(answer).toMatchObject({ duplicate: false, tooLate: [] })
+    expect(answer).toMatchObject({ duplicate: false, cancels: [{ status: 'canceled' }] })
   })
 
   it.each<[string, object, string]>([

@@ -139,7 +139,7 @@ it('a repeated call is a duplicate before and after the timer has fired, and ano
   const shop = openWiredTimers()
   const event = { ...GROUP, type: 'order.placed', key: 'k', data: null, deliverAt: shop.clock.now() + MINUTE }
   const { id } = (await shop.outbox.transact({ events: [event] })).events[0] ?? {}
-  for (const state of ['waiting', 'stored']) {
+  for (const state of ['scheduled', 'stored']) {
     expect(await shop.outbox.transact({ events: [event] })).toMatchObject({ duplicate: true, events: [{ id, state }] })
     const other = shop.outbox.transact({ events: [{ ...event, group: 'other' }] })
     await expect(other).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
@@ -409,7 +409,7 @@ it("a timer is refused while a claimer has its group's event, and accepted once 
 
   await world.answered(Promise.resolve(claimed?.acknowledge()))
   await world.drain()
-  expect((await outbox.transact({ events })).events).toMatchObject([{ state: 'waiting' }])
+  expect((await outbox.transact({ events })).events).toMatchObject([{ state: 'scheduled' }])
 })
 
 it('a timer is refused if its message would be too large with the group', async () => {

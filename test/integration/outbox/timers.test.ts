@@ -35,7 +35,7 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
     const { Items = [] } = await table.client.send(
       new ScanCommand({ TableName: table.tableName, ConsistentRead: true }),
     )
-    const rows = Items.filter(({ shard }) => rowState(shard?.S) === 'waiting')
+    const rows = Items.filter(({ shard }) => rowState(shard?.S) === 'scheduled')
     return rows.map(({ due }) => (Number(due?.N) - START) / HOUR).sort()
   }
   const relay = async (key: string) => {
@@ -58,12 +58,17 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
   }
 
   it('a timer can be rescheduled to a later or earlier time, atomically with other writes', async () => {
-    expect(await set(2)).toMatchObject({ inserted: true, state: 'waiting', deliverAt: timeAt(2), previous: 'unknown' })
+    expect(await set(2)).toMatchObject({
+      inserted: true,
+      state: 'scheduled',
+      deliverAt: timeAt(2),
+      previous: 'unknown',
+    })
     const { events } = await outbox.collect((tx) => {
       tx.write({ Put: { TableName: table.tableName, Item: { pk: { S: 'order' }, sk: { S: '-' } } } })
       tx.enqueue(timed(5))
     })
-    expect(events).toMatchObject([{ state: 'waiting', deliverAt: timeAt(5), previous: 'canceled' }])
+    expect(events).toMatchObject([{ state: 'scheduled', deliverAt: timeAt(5), previous: 'canceled' }])
     expect(await table.get({ pk: 'order', sk: '-' })).toBeDefined()
     await set(1)
     expect(await waiting()).toEqual([1])
@@ -84,7 +89,7 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
     await set(1, 'a')
     await table.remove(rowKey({ source, key: 'a' }))
     await outbox.transact({ events: [keyed(3, 'a')] })
-    expect((await outbox.transact({ cancels: [timer] })).tooLate).toEqual([{ ...timer, key: 'a' }])
+    expect((await outbox.transact({ cancels: [timer] })).cancels).toEqual([{ ...timer, status: 'too-late' }])
     expect(await cancel()).toBe('too-late')
     expect(await waiting()).toEqual([3])
   })
@@ -95,7 +100,7 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
       const states = []
       for (const [n, key] of ['a', 'b', 'a', 'b'].entries())
         states.push((await outbox.transact({ events: [timed(n + 1, key)], onExisting })).events[0]?.state)
-      expect(states).toEqual(['waiting', 'waiting', 'canceled', 'waiting'])
+      expect(states).toEqual(['scheduled', 'scheduled', 'canceled', 'scheduled'])
       expect(await waiting()).toEqual([2])
     },
   )
@@ -127,7 +132,7 @@ describeOnBoth('setting and canceling timers', 'outboxTable', (open) => {
     await outbox.transact({ events: [keyed(1, 'a'), keyed(2, 'b'), timed(3)] })
     expect(await outbox.transact({ events: [keyed(9, 'a')], cancels: [{ source, key: 'b' }, timer] })).toMatchObject({
       duplicate: true,
-      events: [{ inserted: false, state: 'waiting', deliverAt: timeAt(1) }],
+      events: [{ inserted: false, state: 'scheduled', deliverAt: timeAt(1) }],
       cancels: [{ status: 'skipped' }, { status: 'skipped' }],
     })
     expect(await waiting()).toEqual([1, 2, 3])

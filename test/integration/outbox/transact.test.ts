@@ -38,7 +38,6 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
     const { id } = result.events[0] ?? {}
     expect(result).toEqual({
       duplicate: false,
-      tooLate: [],
       events: [{ id: expect.stringMatching(UUID), inserted: true, state: 'pending' }],
     })
     expect(await shop.order('row')).toEqual({ id: 'row', total: 1, tags: ['x'] })
@@ -78,12 +77,11 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
       const again = { events: [{ ...placed, key: 'dup', data: { b: [2], a: 1 } }] }
       expect(await outbox.transact({ writes: [newOrder('dup-2')], ...again })).toEqual({
         duplicate: true,
-        tooLate: [],
         events: stored,
       })
       expect(await order('dup-2')).toBeUndefined()
       const committed = await outbox.transact({ writes: [newOrder('dup-3')], ...again, onExisting: 'commit' })
-      expect(committed).toEqual({ duplicate: false, tooLate: [], events: stored })
+      expect(committed).toEqual({ duplicate: false, events: stored })
       expect(await order('dup-3')).toBeDefined()
     },
   )
@@ -126,7 +124,6 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
     expect(duplicate).toBe(false)
     expect(await job()).toEqual({
       duplicate: true,
-      tooLate: [],
       events: [
         { id, inserted: false, state: 'pending' },
         { inserted: false, state: 'skipped' },
@@ -153,7 +150,7 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
 
   it('commits the writes and events of a `collect` callback in one transaction', async () => {
     shop.faults.reset()
-    expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, tooLate: [], events: [], result: 7 })
+    expect(await shop.outbox.collect(() => 7)).toEqual({ duplicate: false, events: [], result: 7 })
     expect(shop.faults.calls).toEqual([])
     const { result, events } = await shop.outbox.collect(async (tx) => {
       tx.write(shop.newOrder('collected'))
@@ -255,7 +252,6 @@ describe('an event with both a group and a key', () => {
     const again = await shop.other.transact({ events: [event] })
     expect(again).toEqual({
       duplicate: true,
-      tooLate: [],
       events: [{ ...events[0], inserted: false, state: 'stored' }],
     })
     expect((await shop.rows()).filter(({ pk }) => pk === 'G#shop/customer-1')).toHaveLength(2)

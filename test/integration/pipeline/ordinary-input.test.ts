@@ -72,7 +72,7 @@ it('sources, keys and groups with spaces, slashes or Unicode work in routes, han
   const timer = { source: '/billing', type: 't', timer: 'remind zoë', data: 1, deliverAt: Date.now() + HOUR }
   for (const _ of ['set', 'move']) await outbox.transact({ events: [timer] })
   expect(await json('show', '/billing', '--timer', timer.timer)).toMatchObject({
-    row: { state: 'waiting', due: timer.deliverAt },
+    row: { state: 'scheduled', due: timer.deliverAt },
   })
   expect((await runCommand(['show', '/billing', '--timer', 'other'], env)).err).toContain('Timer not found')
   // The named timer's pointer row must not be listed as an event, although it lacks `shard` just like a relayed row.
@@ -157,9 +157,9 @@ it('a handler can reschedule its own timer, unless the timer was canceled in the
   await aws.deliverTo(createConsumer(consumer))
   await outbox.transact({ events: [{ ...event, deliverAt: Date.now() + HOUR }] })
   for (const isSet of [true, true, true, false]) expect(await aws.skipToNextEvent()).toBe(isSet)
-  expect(states).toEqual(['waiting', 'waiting', 'superseded'])
+  expect(states).toEqual(['scheduled', 'scheduled', 'superseded'])
   for (const handler of consumer.handlers) await aws.runHandler(handler, event)
-  expect(states.at(-1)).toBe('waiting')
+  expect(states.at(-1)).toBe('scheduled')
 })
 
 it.each([

@@ -146,7 +146,7 @@ describe('the relay and consumer pipeline on the local AWS emulation', () => {
       { source: 'shop', key: 'reminder', status: 'canceled' },
       { source: 'shop', key: 'order-1', status: 'too-late' },
     ]
-    expect(committed).toEqual([{ events: [], cancels: answers, tooLate: [{ source: 'shop', key: 'order-1' }] }])
+    expect(committed).toEqual([{ events: [], cancels: answers }])
     const Key = { pk: 'effect', sk: '-' }
     const { Item } = await documentClient.send(new GetCommand({ TableName: aws.ledgerTable, Key }))
     expect(Item).toEqual(effect.Item)

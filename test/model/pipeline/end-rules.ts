@@ -10,7 +10,7 @@ import type { World } from './world.ts'
 /** Describes the unfinished outbox rows, ledger items and queue messages. The list is empty when all work is done. */
 export function unfinished({ outbox, ledger, queue, transcript }: World, keepsDead: boolean): string[] {
   const isOpen = (state: RowState): boolean =>
-    state === 'pending' || state === 'waiting' || (state === 'dead' && !keepsDead)
+    state === 'pending' || state === 'scheduled' || (state === 'dead' && !keepsDead)
   const rows = outbox.items().filter((item) => isOpen(rowState(item.shard?.S)) && item.region?.S === REGION)
   const entries = ledger.items().filter(({ status, data }) => (status?.S ?? 'done') !== 'done' || data !== undefined)
   const queues = CONSUMERS.flatMap(({ queue: name }) => [name, name.replace('.', '-dead.')]).flatMap((name) => {

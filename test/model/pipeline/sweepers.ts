@@ -61,7 +61,7 @@ export function startSweepers(world: World): void {
   const pending = (): Item[] =>
     outbox
       .items()
-      .filter(({ shard, region }) => ['pending', 'waiting'].includes(rowState(shard?.S)) && region?.S === REGION)
+      .filter(({ shard, region }) => ['pending', 'scheduled'].includes(rowState(shard?.S)) && region?.S === REGION)
   const isPending = (): boolean => pending().length > 0
   /** Whether to run this sweep: always if a row may be due, and sometimes if rows are pending but not due yet. */
   const isWorthIt = (): boolean => {

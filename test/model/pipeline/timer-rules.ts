@@ -3,7 +3,7 @@ import { rowState } from '../../../src/table/row.ts'
 import type { Simulator } from '../simulator/simulator.ts'
 
 /**
- * Checks that a timer leaves the state `waiting` only by a cancel, or by joining its group. It must join once, at the
+ * Checks that a timer leaves the state `scheduled` only by a cancel, or by joining its group. It must join once, at the
  * group's end, and not before its time. The other rules then treat it like any event.
  */
 export function watchTimers({ outbox, scheduler, violation }: Simulator): void {
@@ -13,7 +13,7 @@ export function watchTimers({ outbox, scheduler, violation }: Simulator): void {
 
   outbox.onChange(({ before, after, by }) => {
     const [pk = '', id] = [after?.pk?.S, after?.id?.S]
-    if (rowState(after?.shard?.S) === 'waiting') timers.add(id)
+    if (rowState(after?.shard?.S) === 'scheduled') timers.add(id)
 
     if (before === undefined && pk.startsWith('G#')) {
       if (inGroups.has(id)) violation(`${by?.name} put the event ${id} into its group a second time`)
@@ -24,7 +24,7 @@ export function watchTimers({ outbox, scheduler, violation }: Simulator): void {
       highest.set(pk, Math.max(sequence, highest.get(pk) ?? 0))
     }
 
-    if (rowState(before?.shard?.S) !== 'waiting' || after?.canceled !== undefined) return
+    if (rowState(before?.shard?.S) !== 'scheduled' || after?.canceled !== undefined) return
     if ((by?.clock.now() ?? 0) < Number(before?.due?.N)) violation(`${by?.name} fired the timer ${id} early`)
     // Wait for the rest of the transaction.
     scheduler.in(5000, () => {

@@ -119,7 +119,7 @@ const stateOf = (row: Item | undefined): string => rowState(row?.shard?.S, row?.
 
 function fateOf(row: Item | undefined): string {
   if (row?.id === undefined) return 'missing'
-  return ['waiting', 'canceled'].includes(stateOf(row)) ? stateOf(row) : 'too-late'
+  return ['scheduled', 'canceled'].includes(stateOf(row)) ? stateOf(row) : 'too-late'
 }
 
 function watchOutbox({ outbox, scheduler, violation }: Simulator): void {
@@ -130,7 +130,11 @@ function watchOutbox({ outbox, scheduler, violation }: Simulator): void {
     const isImmediate = before?.id === undefined && stateOf(after) === 'pending'
     if (before?.canceled !== undefined && stateOf(after) !== 'canceled' && !isImmediate)
       violation(`stopped: ${pk} was canceled, and is back`)
-    if (before?.id !== undefined && after?.canceled !== undefined && !['waiting', 'canceled'].includes(stateOf(before)))
+    if (
+      before?.id !== undefined &&
+      after?.canceled !== undefined &&
+      !['scheduled', 'canceled'].includes(stateOf(before))
+    )
       violation(`untrue: ${pk} has fired, and is canceled`)
     if (before === undefined && pk.startsWith('G#')) {
       const highest = Math.max(0, ...outbox.items().map((row) => (row.pk?.S === pk ? Number(row.sk?.S) : 0)))
@@ -143,7 +147,7 @@ function watchOutbox({ outbox, scheduler, violation }: Simulator): void {
   const checkTimer = (pk: string): void => {
     const current = outbox.items().find((row) => row.pk?.S === pk)?.eventId?.S
     for (const row of outbox.items())
-      if (stateOf(row) === 'waiting' && row.body?.S?.includes('outboxtimer') && row.id?.S !== current)
+      if (stateOf(row) === 'scheduled' && row.body?.S?.includes('outboxtimer') && row.id?.S !== current)
         violation(`stopped: ${pk} has changed, and its old event is still scheduled`)
   }
 }

@@ -97,7 +97,7 @@ export function firing(set: Call, acts: readonly (Call | 'sweep' | 'wake-up')[])
     memory,
     *repairs() {
       const inState = (state: string): Item[] => events().filter(({ shard }) => rowState(shard?.S) === state)
-      const scheduled = new Set(inState('waiting').map(({ id }) => id?.S))
+      const scheduled = new Set(inState('scheduled').map(({ id }) => id?.S))
       yield* setting.repairs()
       // A timer that the sweeper has moved into its group is a new row, which the stream delivers.
       const joined = (): Item[] => inState('pending').filter(({ id, sk }) => sk?.S !== '-' && scheduled.has(id?.S))

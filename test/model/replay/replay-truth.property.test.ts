@@ -22,7 +22,7 @@ const STATES = {
   dead: { shard: { S: 'd#0' } },
   'for workers': { shard: { S: 'w#shop#0' }, accepted: { SS: ['c/h'] } },
   'dead in workers': { shard: { S: 'd#0' }, origin: { S: 'w#shop#0' }, accepted: { SS: ['c/h'] } },
-  waiting: { shard: { S: 't#0' } },
+  scheduled: { shard: { S: 't#0' } },
   canceled: { shard: undefined, canceled: { S: 'call' } },
   discarded: { shard: undefined, history: { L: [discard] } },
   forgotten: { shard: undefined, body: undefined, forgotten: { N: '1' } },
@@ -59,7 +59,7 @@ it('a replay reports accurate counts of sent and skipped events', () =>
     const site = openSite({ seed, runner: 'Lambda consumer', handlers: () => [on('t', 'h', () => {})] })
     const { violation } = site
     const stored = rows.flatMap(({ source, group, state, days }, n) => {
-      const isOrdered = group !== undefined && !['foreign', 'waiting', 'canceled'].includes(state)
+      const isOrdered = group !== undefined && !['foreign', 'scheduled', 'canceled'].includes(state)
       const names = isOrdered ? { source, group, sequence: n + 10 } : { source, key: `k${n}` }
       const key = state === 'foreign' ? { pk: `order-${n}`, sk: 'placed' } : rowKey(names)
       const image = row(key, { body: bodyFor(names), created: site.scheduler.now() - days * DAY, extra: STATES[state] })

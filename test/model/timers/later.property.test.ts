@@ -111,8 +111,8 @@ it.each(sampleOf(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as co
           ? at - 500 + randomAt('cancel', n) * (hints === 'lost' ? MINUTE : 2000)
           : written - 100 + randomAt('cancel', n) * (at - written)
       scheduler.at(when, async () => {
-        const { tooLate } = await transact({ cancels: [event] })
-        canceled.set(key, tooLate.length > 0)
+        const { cancels } = await transact({ cancels: [event] })
+        canceled.set(key, cancels?.[0]?.status === 'too-late')
         // Simulates a producer that retries its original write after the cancellation.
         if (n % 3 === 0) await transact({ events: [{ ...event, deliverAt: new Date(scheduler.now() + MINUTE) }] })
       })

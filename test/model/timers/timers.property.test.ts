@@ -54,7 +54,7 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
   outbox.onChange(({ before, after, by, at }) => {
     if (after?.body?.S !== undefined) bodies.set(after.id?.S, after.body.S)
     if (after?.pk?.S?.startsWith('H#timer/')) moves.push({ by, at, from: before?.eventId?.S, to: after.eventId?.S })
-    if (rowState(before?.shard?.S) === 'waiting' && after?.canceled === undefined) firedAt.set(after?.id?.S, at)
+    if (rowState(before?.shard?.S) === 'scheduled' && after?.canceled === undefined) firedAt.set(after?.id?.S, at)
   })
 
   const told = new Map<Process, string | undefined>()
@@ -150,5 +150,5 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
     if (own[0]?.from !== undefined) expect(answer).toBe(canceled.has(own[0].from) ? 'canceled' : 'too-late')
   }
   expect(new Set(told.values())).toEqual(new Set(['nothing', 'unknown', 'canceled', 'too-late']))
-  expect([...rearmed]).toEqual(expect.arrayContaining(['waiting', 'superseded']))
+  expect([...rearmed]).toEqual(expect.arrayContaining(['scheduled', 'superseded']))
 })

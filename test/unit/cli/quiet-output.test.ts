@@ -17,7 +17,7 @@ function busy(ageMs: number | undefined) {
   const none = { count: 0, capped: false }
   const consumers = [{ name: 'shop', queue, deadLetters: { queueUrl: 'https://sqs/1/dead', visible: 0, inFlight: 0 } }]
   const empty = { sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
-  const facts = { at: 0, consumers, pending: none, waiting: none, dead: none, ...empty }
+  const facts = { at: 0, consumers, pending: none, scheduled: none, dead: none, ...empty }
   return { ...facts, ...judgeStatus(facts, [{ ...queue, name: 'shop', ageMs, isExplained: false }], {}) }
 }
 

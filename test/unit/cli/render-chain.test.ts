@@ -30,7 +30,7 @@ const ALL = 'e-0 e-1 e-2 e-3 e-4 e-5'
 it.each([
   ['handled', {}],
   ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
-  ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
+  ['scheduled', { state: 'scheduled', handlers: [], owedBy: [notStarted] }],
   ['handled and no longer in the outbox table', { state: undefined }],
 ])('the CLI collapses similar follow-up events into a count if they are %s', (_, more) => {
   expect(shown(several(more))).toBe('e-0 5')

@@ -11,7 +11,7 @@ const NONE = { count: 0, capped: false }
 const LISTS = { consumers: [], sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
 
 function print(more: Partial<StatusFacts>, queues: Parameters<typeof judgeStatus>[1] = [], extra: Notice[] = []) {
-  const facts = { at: 0, pending: NONE, waiting: NONE, dead: NONE, ...LISTS, ...more }
+  const facts = { at: 0, pending: NONE, scheduled: NONE, dead: NONE, ...LISTS, ...more }
   const { concerns, notes } = judgeStatus(facts, queues, {})
   const status = { ...facts, concerns, notes: [...notes, ...extra] }
   return render(describeStatus(status, undefined), { width: 999, systemFlags: '' })

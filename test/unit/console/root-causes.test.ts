@@ -41,7 +41,7 @@ function causesOf(
 ) {
   const facts: StatusFacts = {
     ...{ at, sweepers: [{ region: 'eu-west-1', at, agoMs: 0 }] as never, consumers: [], workers: [] },
-    ...{ pending: NONE, waiting: NONE, dead: NONE, handlers: [], holds: [], pauses: [], ...change },
+    ...{ pending: NONE, scheduled: NONE, dead: NONE, handlers: [], holds: [], pauses: [], ...change },
   }
   const backlogs = old.map((name) => ({ ...consumer(name).queue, name, ageMs: HOUR, isExplained: true }))
   return findRootCauses(

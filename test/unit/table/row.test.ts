@@ -62,7 +62,7 @@ describe("an outbox row's GSI partition key (`shard`)", () => {
       'pending',
       'dead',
       'worker',
-      'waiting',
+      'scheduled',
     ])
     expect(rowState(undefined, 'by a call')).toBe('canceled')
   })

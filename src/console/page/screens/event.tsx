@@ -72,7 +72,7 @@ function EventOf() {
           <Name text={event?.event?.type ?? event?.row?.type ?? 'Event'} /> {event && <ChainState event={event} />}
         </h1>
         {!isDev && <ActionButton run={refresh}>Refresh</ActionButton>}
-        {isDev && event?.row?.state === 'waiting' && <ActionButton run={sendNow}>Send now</ActionButton>}
+        {isDev && event?.row?.state === 'scheduled' && <ActionButton run={sendNow}>Send now</ActionButton>}
       </div>
       <ErrorAlert text={error.value} />
       <Loading data={data} error={error} />

@@ -302,7 +302,7 @@ describe('a recurring timer with a dead-lettered event', () => {
 
   it('keeps recurring if the dead letter is redriven 31 days later', async () => {
     const { redriveAfter } = await died()
-    expect(await redriveAfter(31 * DAY)).toEqual(['waiting', 'waiting'])
+    expect(await redriveAfter(31 * DAY)).toEqual(['scheduled', 'scheduled'])
   })
 
   it('stays canceled when the dead letter is redriven 300 days later', async () => {

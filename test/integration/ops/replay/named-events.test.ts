@@ -310,7 +310,7 @@ describe('a named replay leaves out', () => {
       'other left other-type',
       'pending left pending',
       'retrying left retrying',
-      'scheduled left waiting',
+      'scheduled left scheduled',
       'unknown left not-found',
       'waits left retrying',
     ])

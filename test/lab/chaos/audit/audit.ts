@@ -149,9 +149,9 @@ function auditAggregates({ rows, aggregates }: Index, report: Report): void {
 function auditTimers({ rows, entries }: Index, report: Report): void {
   const reached = new Set(entries.map(({ id }) => id))
   for (const { id, state, isCurrent } of rows.filter(({ timer }) => timer !== undefined)) {
-    if (state === 'waiting' && !isCurrent) report('doubled', 'it waits, although its timer was moved', { id })
+    if (state === 'scheduled' && !isCurrent) report('doubled', 'it waits, although its timer was moved', { id })
     if (state === 'canceled' && isCurrent) report('lost', 'it is canceled, although its timer is set', { id })
-    if ((state === 'waiting' || state === 'canceled') && reached.has(id))
+    if ((state === 'scheduled' || state === 'canceled') && reached.has(id))
       report('doubled', `it is ${state}, and has reached a handler`, { id })
   }
 }
@@ -327,7 +327,7 @@ function auditEnds({ rows, rowOf, entries, entryOf, effectOf, left, givenUp }: I
 }
 
 function wrongEnd({ state, expires, timer, created, due = 0 }: StoredRow): string | undefined {
-  if (state === 'waiting' && due > created + FAR_MS / 2) return undefined
+  if (state === 'scheduled' && due > created + FAR_MS / 2) return undefined
   if (state !== 'relayed' && !(state === 'canceled' && timer !== undefined)) return `its row is ${state}`
   if (expires === undefined) return 'its row never expires'
   return expires < LATEST_SECONDS ? undefined : 'its row expires in the wrong unit'

@@ -73,7 +73,7 @@ function noteTimers(dynamo: DynamoDBClient, note: (line: JournalLine) => void): 
     (next) => (request) => {
       for (const { Put } of (request.input as TransactWriteItemsInput).TransactItems ?? []) {
         const { id, body, shard } = plainItem(Put?.Item ?? {}) as Partial<Record<string, string>>
-        if (id !== undefined && body !== undefined && rowState(shard) === 'waiting') note({ kind: 'timer', id, body })
+        if (id !== undefined && body !== undefined && rowState(shard) === 'scheduled') note({ kind: 'timer', id, body })
       }
       return next(request)
     },

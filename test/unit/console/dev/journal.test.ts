@@ -44,14 +44,14 @@ it('`dev` prints the results of two overlapping deliveries of a message in order
     expect(second).not.toHaveBeenCalled()
   })
   await next
-  expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): done'])
+  expect(lines).toEqual(['shop/pay (0 ms): waiting, no attempt used up: busy', 'shop/pay (0 ms): handled'])
 })
 
 it('`dev` processes a redelivered message after the previous invocation crashed', async () => {
   const { ledger, lines, claim, invoke } = open()
   const crashed = invoke(() => Promise.reject(new Error('SIGKILL'))).catch(() => {})
   await Promise.all([crashed, invoke(async () => ledger.complete(await claim()))])
-  expect(lines).toEqual(['shop/pay (0 ms): done'])
+  expect(lines).toEqual(['shop/pay (0 ms): handled'])
 })
 
 it('`dev` reports an unfinished handler as crashed only if the invocation failed', async () => {
@@ -95,8 +95,8 @@ it('`dev` shows a separate duration for each handler, including one that crashed
 })
 
 it.for([
-  ['first', ['shop/first (0 ms): done']],
-  ['second', ['shop/first (0 ms): done', 'shop/second (0 ms): retrying after a minute, its process crashed']],
+  ['first', ['shop/first (0 ms): handled']],
+  ['second', ['shop/first (0 ms): handled', 'shop/second (0 ms): retrying after a minute, its process crashed']],
 ] as const)(
   '`dev` prints results only for the handlers that started if the %s of two handlers crashes',
   async ([culprit, told]) => {
@@ -130,7 +130,7 @@ it('`dev` does not reprint an old result when a duplicate message arrives', asyn
   await clock.advance(1000)
   for (const n of [2, 3, 1]) await invoke(async () => {}, sqsRecord({ body: bodyOf({ n }) }))
   expect(journal.runs(id)).toEqual([])
-  expect(lines).toEqual(['shop/pay (0 ms): done'])
+  expect(lines).toEqual(['shop/pay (0 ms): handled'])
 })
 
 it('`dev` reports that an error thrown after ctx.commit is not retried', async () => {
@@ -155,7 +155,7 @@ it('`dev` reports that an error thrown after ctx.commit is not retried', async (
   }, record)
   expect(warn).toHaveBeenCalledOnce()
   expect(lines).toEqual([
-    'shop/commit (0 ms): done, but it threw after ctx.commit: this is not retried',
+    'shop/commit (0 ms): handled, but it threw after ctx.commit: this is not retried',
     'shop/fail (0 ms): retrying, 1 attempt has failed: down',
   ])
 })

@@ -19,19 +19,19 @@ it('on a TTY, `dev` collapses identical handler results into a count after the f
   const { terminal, lines } = open(true)
   for (let n = 0; n < 10_000; n++) terminal.result(`id${n}`, 1, n === 7000 ? failed : done)
   expect(lines().slice(4)).toEqual([
-    'id4 mail/send (1 ms): done',
+    'id4 mail/send (1 ms): handled',
     'id7000 mail/send (1 ms): retrying: full',
     '  at send (mail.ts:3:1)',
   ])
   terminal.stop()
-  expect(lines().at(-1)).toBe('9,994 more times: mail/send: done')
+  expect(lines().at(-1)).toBe('9,994 more times: mail/send: handled')
 })
 
 it('without a TTY, `dev` prints a line for every handler success and failure', () => {
   const { terminal, lines } = open(false)
   for (let n = 0; n < 20; n++) for (const result of [turn, failed, done]) terminal.result('id', 1, result)
   terminal.stop()
-  const counts = [/: done$/, /: full$/, /^ {2}at /, /ms\): waiting/, /^15 more times: mail\/send: waiting/]
+  const counts = [/: handled$/, /: full$/, /^ {2}at /, /ms\): waiting/, /^15 more times: mail\/send: waiting/]
   expect(counts.map((pattern) => lines().filter((line) => pattern.test(line)).length)).toEqual([20, 20, 1, 5, 1])
 })
 

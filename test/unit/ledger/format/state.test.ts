@@ -53,10 +53,10 @@ const ROWS: readonly (readonly [
   // If a crash made the event a dead letter, older releases leave the time of an earlier retry in `due`.
   ['dead', 'an older release left a past retry time on a dead letter', { status: 'dead', due: 50 }, 'dead'],
   ['redriven', 'a dead letter has a retry time later than its last change', { status: 'dead', due: 51 }, 'dead'],
-  ['handled', 'the handler has finished', { status: 'done', due: 51 }, 'done'],
-  ['discarded', 'an operator has discarded the event', { status: 'done', closed: 'discarded' }, 'done'],
-  ['forgotten', '`forget` has erased the event', { status: 'done', closed: 'forgotten' }, 'done'],
-  ['moved', 'the event was redriven under another id or handler name', { status: 'done', closed: 'moved' }, 'done'],
+  ['handled', 'the handler has finished', { status: 'done', due: 51 }, 'handled'],
+  ['discarded', 'an operator has discarded the event', { status: 'done', closed: 'discarded' }, 'handled'],
+  ['forgotten', '`forget` has erased the event', { status: 'done', closed: 'forgotten' }, 'handled'],
+  ['moved', 'the event was redriven under another id or handler name', { status: 'done', closed: 'moved' }, 'handled'],
 ]
 
 test.for(ROWS)('a ledger row has the state "%s" if %s', ([state, _, stored, listed, next]) => {
