@@ -1,3 +1,4 @@
+import { stopReason } from '../base/stop-reason.ts'
 import { sourceQualifiedId } from '../event/event.ts'
 import { MAX_COUNT } from '../event/hashed-id.ts'
 import { type Claim, CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
@@ -138,7 +139,7 @@ function decide({ task, claim, byVersion, rows, now, random }: Facts): RivalVerd
 
   // A worker's `redrive --as` has no message, so it writes the new name into the old name's row.
   const isAllowed = isRedrivenAfterStop(task, claim) || rows.some((row) => isGivenUp(row) && row.movedTo === claim.name)
-  if (!isAllowed) return { status: 'stop', reason: stopReason(begun) }
+  if (!isAllowed) return { status: 'stop', reason: stopReason(begun, begun.filter(isFinished)) }
   return { status: 'run', abandoned: rows.filter((row) => !isDone(row) && !hasLetter(row)) }
 }
 
@@ -165,11 +166,6 @@ function hasFinished(row: LedgerRow): boolean {
 function isRedrivenAfterStop({ arrival }: Task, { row, round }: Claim): boolean {
   const life = arrival.event?.life ?? 0
   return round - life >= MAX_COUNT || (row?.stoppedIn !== undefined && row.stoppedIn >= life && round > row.stoppedIn)
-}
-
-function stopReason(rivals: readonly string[]): string {
-  const named = rivals.length > 2 ? `${rivals[0]} and others` : rivals.join(' and ')
-  return `${named} began this event, and this handler may be the same work under another name. A redrive runs it from its first page, with a new idempotency key. If the work has taken effect, discard it instead`
 }
 
 /**

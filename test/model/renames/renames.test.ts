@@ -161,7 +161,9 @@ describe.each(RUNNERS)('a %s', (runner) => {
       const site = await begin(['weigh', 'grade'], 'grade g1')
       await deployAndFix(site, ['book'])
       expect(site.effects).toEqual(['weigh g1'])
-      expect(JSON.stringify(await site.deadLetters())).toContain('c/grade and c/weigh began this event')
+      expect(JSON.stringify(await site.deadLetters())).toContain(
+        'c/weigh has finished this event, and c/grade only began it',
+      )
     })
 
     it('does not skip it because an even older version has finished its part', async () => {
@@ -169,7 +171,7 @@ describe.each(RUNNERS)('a %s', (runner) => {
       site.deploy(['weigh', 'grade', 'mail'])
       await site.pass(SOON)
       await deployAndFix(site, ['book', 'mail'])
-      expect(JSON.stringify(await site.deadLetters())).toContain('began this event')
+      expect(JSON.stringify(await site.deadLetters())).toContain('c/grade only began it')
     })
 
     it('does not take a discarded event for a finished one', async () => {
