@@ -1,5 +1,5 @@
 import * as v from 'valibot'
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import {
   defineEvent,
   type EventDefinition,
@@ -62,20 +62,106 @@ describe('defineEvent', () => {
   })
 })
 
-it('defineEvent keeps the types of a schema as a callback, with type arguments, and in utility types', () => {
+it('defineEvent keeps the types of a schema in a callback, with type arguments, and in utility types', () => {
   const definition = { type: 't', schema: v.number() } as const
   type Defined = EventDefinition<number, number, 't'>
-  const mapped = [definition].map(defineEvent)
+  expectTypeOf([definition].map((one) => defineEvent(one))).toEqualTypeOf<Defined[]>()
+  const mapped: EventDefinition[] = [definition].map(defineEvent)
   expect(mapped).toMatchObject([definition])
-  expectTypeOf(mapped).toEqualTypeOf<Defined[]>()
   const wrap = <Type extends string, Schema extends StandardSchema>(type: Type, schema: Schema) =>
     defineEvent<Type, Schema>({ type, schema })
   expectTypeOf(wrap('t', v.number())).toEqualTypeOf<Defined>()
   expectTypeOf<ReturnType<typeof defineEvent<'t', typeof definition.schema>>>().toEqualTypeOf<Defined>()
   expectTypeOf<ReturnType<typeof defineEvent>>().toEqualTypeOf<EventDefinition>()
-  expectTypeOf<Parameters<typeof defineEvent>>().toEqualTypeOf<
-    [{ readonly type: string; readonly schema: StandardSchema }]
-  >()
+  type Given = Parameters<typeof defineEvent>[0]
+  expectTypeOf<{ readonly type: string; readonly schema: StandardSchema }>().toExtend<Given>()
+  expectTypeOf<Given>().toExtend<{ readonly type: string; readonly schema: StandardSchema }>()
+})
+
+describe('the source and group of a definition', () => {
+  type Booking = { readonly id: string }
+  const type = 'booking.paid'
+  const data = { id: 'b-1' }
+  const schema = v.object({ id: v.string(), seats: v.optional(v.pipe(v.string(), v.toNumber()), '1') })
+  const Paid = defineEvent({ type, schema, source: 'ferry', group: ({ id }) => id })
+
+  it('make `source` optional only where the definition has one', () => {
+    const sources = [
+      defineEvent({ type, schema, source: 'ferry' }).create({ data }),
+      defineEvent({ type, source: 'ferry' }).create({ data }),
+      defineEvent<Booking>({ type, source: 'ferry' }).create({ data }),
+      defineEvent<Booking, typeof type>({ type, source: 'ferry' }).create({ data }),
+      defineEvent<typeof type, typeof schema>({ type, schema, source: 'ferry' }).create({ data }),
+    ].map(({ source }) => source)
+    expect(sources).toEqual(Array(5).fill('ferry'))
+
+    // @ts-expect-error the definition has no source
+    defineEvent({ type, schema, group: ({ id }) => id }).create({ data })
+    // @ts-expect-error the definition has no source
+    defineEvent<Booking>({ type }).create({ data })
+    // @ts-expect-error the definition may have no source
+    defineEvent({ type, schema, source: process.env['SOURCE'] }).create({ data })
+  })
+
+  it("give `group` the schema's input type, and require text from it", () => {
+    const typed = (given: v.InferInput<typeof schema>): string => given.id
+    defineEvent({
+      type,
+      group: (given) => {
+        expectTypeOf(given).toEqualTypeOf<v.InferInput<typeof schema>>()
+        return typed(given)
+      },
+      schema,
+    })
+    const Untested = defineEvent<Booking>({
+      type,
+      source: 'ferry',
+      group: (given) => {
+        expectTypeOf(given).toEqualTypeOf<Booking>()
+        return given.id
+      },
+    })
+    expect(Untested.create({ data }).group).toBe('b-1')
+
+    // @ts-expect-error the input may lack `seats`
+    defineEvent({ type, schema, group: ({ seats }) => seats })
+    // @ts-expect-error the data has no such property
+    defineEvent({ type, schema, source: 'ferry', group: ({ bookingId }) => bookingId })
+  })
+
+  it('leave the definition usable where one without them is expected', () => {
+    const plain: EventDefinition<v.InferInput<typeof schema>, v.InferOutput<typeof schema>> = Paid
+    const create = <Input, Output>(definition: EventDefinition<Input, Output>, given: Input) =>
+      definition.create({ source: 'agency', data: given })
+    expect(create(Paid, data)).toEqual(plain.create({ source: 'agency', data }))
+    on(Paid, 'mail', (event) => {
+      expectTypeOf(event.type).toEqualTypeOf<typeof type>()
+      expectTypeOf(event.data.seats).toEqualTypeOf<number>()
+    })
+  })
+
+  it('are defaults, so a value that is passed wins, and undefined does not', () => {
+    expect(Paid.create({ data })).toMatchObject({ source: 'ferry', group: 'b-1' })
+    expect(Paid.create({ source: undefined, group: undefined, data })).toMatchObject({ source: 'ferry', group: 'b-1' })
+    expect(Paid.create({ source: 'agency', group: 'all', data })).toMatchObject({ source: 'agency', group: 'all' })
+  })
+
+  it('call `group` once with the data as it is given, and not if a group is passed', () => {
+    const group = vi.fn(({ id }: Booking) => id)
+    const Counted = defineEvent({ type, schema, source: 'ferry', group })
+    Counted.create({ data })
+    Counted.create({ group: 'all', data })
+    expect(group.mock.calls).toEqual([[{ id: 'b-1' }]])
+  })
+
+  it.each([
+    [{ source: '' }, 'source must be 1–256 ASCII'],
+    [{ source: null }, 'source must be 1–256 ASCII'],
+    [{ group: 'bookingId' }, 'group must be a function of the data'],
+    [{ group: null }, 'group must be a function of the data'],
+  ])('are checked at once: %o', (given, message) => {
+    expect(() => defineEvent({ type, ...given } as never)).toThrow(message)
+  })
 })
 
 describe('defineEvent without a schema', () => {
