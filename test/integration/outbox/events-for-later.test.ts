@@ -126,7 +126,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
   it.each<[string, object, string]>([
     ['a `deliverAt` string that is not a date', { deliverAt: 'soon' }, 'events[0].deliverAt'],
     ['an invalid Date as `deliverAt`', { deliverAt: new Date(Number.NaN) }, 'events[0].deliverAt'],
-    ['a `deliverAt` more than a year ahead', { deliverAt: '2027-02-03T00:00:00Z' }, 'events[0].deliverAt'],
+    ['a `deliverAt` more than ten years ahead', { deliverAt: '2036-02-03T00:00:00Z' }, 'events[0].deliverAt'],
     ['a `sequence`, which they get when they fire', { group: 'g', sequence: 1 }, 'events[0].sequence'],
   ])('are rejected as invalid if they have %s', async (_, wrong, path) => {
     const call = outbox.transact({ events: [{ ...timeout(), ...wrong }] })
