@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
@@ -63,6 +63,10 @@ export function extract(release: Release, folder: string): void {
     )
   }
   execFileSync('tar', ['-x', '-f', '-'], { cwd: folder, input: archive.stdout })
+
+  // Its CLI tunnels with packages that this checkout does not install. No test of a release uses a proxy.
+  if (release === '0.18.0')
+    writeFileSync(join(folder, 'src/cli/proxy.ts'), "export { Agent as ProxyAgent } from 'node:https'\n")
 }
 
 /** The folder with the sources of a release. `main` is this checkout. */
