@@ -4,7 +4,27 @@
  */
 export const BREAKS: Readonly<Record<'types' | 'commands' | 'json' | 'samples' | 'examples', readonly string[]>> = {
   /** Documented names and types, as `compareTypes` words them. */
-  types: [],
+  types: [
+    'ChainEvent.state cannot be "waiting"',
+    'CommitOutcome.tooLate is gone',
+    'CommitResult.tooLate is gone',
+    'DeadItem.state cannot be "done"',
+    'DeadLetters.items.state cannot be "done"',
+    'EnqueuedEvent.state cannot be "waiting"',
+    'ForgetReport.related.state cannot be "waiting"',
+    'HeldGroup.state cannot be "done"',
+    'ListOptions.state cannot be "waiting"',
+    'ListedEvent.because cannot be "waiting"',
+    'NamedEvent.state cannot be "waiting"',
+    'Outbox.collect().tooLate is gone',
+    'OutboxStatus.waiting is gone',
+    'PausableHold.state cannot be "done"',
+    'RedriveOutcome.state cannot be "done"',
+    'ReplaySummary.leftBecause.waiting is gone',
+    'Retry.state cannot be "done"',
+    'RowSummary.state cannot be "waiting"',
+    'TransactResult.tooLate is gone',
+  ],
   /** Commands and flags. */
   commands: [],
   /** Fields of the CLI's `--json` output, and exit codes. */
