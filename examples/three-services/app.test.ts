@@ -22,9 +22,18 @@ test('an order goes through all three services', async () => {
 })
 
 test('an order without an address goes to the store', async () => {
-  const data = { orderId: '18', email: 'customer@example.org', total: 12 }
+  const data = { orderId: '18', email: 'customer@example.org' }
   const { items, events } = await aws.runHandler(shipping.ship, { data })
 
   assert.deepEqual(items, [{ Put: { TableName: 'shop', Item: { pk: 'shipment/18', to: 'store' } } }])
   assert.equal(events[0]?.key, 'shipped/18')
+})
+
+test('only the placed order has the total, so no schema can convert it twice', async () => {
+  const withTotal = (await aws.events()).filter(({ data }) => 'total' in Object(data))
+
+  assert.deepEqual(
+    withTotal.map(({ type }) => type),
+    ['order.placed'],
+  )
 })

@@ -12,5 +12,5 @@ const schema = z.object({
 export type Order = z.infer<typeof schema>
 
 export const OrderPlaced = defineEvent({ type: 'order.placed', schema })
-export const OrderPaid = defineEvent({ type: 'order.paid', schema })
-export const OrderShipped = defineEvent({ type: 'order.shipped', schema })
+export const OrderPaid = defineEvent({ type: 'order.paid', schema: schema.omit({ total: true }) })
+export const OrderShipped = defineEvent({ type: 'order.shipped', schema: schema.pick({ orderId: true, email: true }) })

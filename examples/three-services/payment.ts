@@ -4,10 +4,10 @@ import { OrderPaid, OrderPlaced } from './events.ts'
 const charge = on(
   OrderPlaced,
   'charge',
-  async ({ data }, ctx) => {
-    const payment = { pk: `payment/${data.orderId}`, total: data.total }
+  async ({ data: { orderId, email, total, address } }, ctx) => {
+    const payment = { pk: `payment/${orderId}`, total }
     await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: payment } }], {
-      events: [OrderPaid.create({ source: 'payment', key: `paid/${data.orderId}`, data })],
+      events: [OrderPaid.create({ source: 'payment', key: `paid/${orderId}`, data: { orderId, email, address } })],
     })
   },
   { emits: [OrderPaid] },

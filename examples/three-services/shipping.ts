@@ -4,10 +4,10 @@ import { OrderPaid, OrderShipped } from './events.ts'
 export const ship = on(
   OrderPaid,
   'ship',
-  async ({ data }, ctx) => {
-    const shipment = { pk: `shipment/${data.orderId}`, to: data.address?.zip ?? 'store' }
+  async ({ data: { orderId, email, address } }, ctx) => {
+    const shipment = { pk: `shipment/${orderId}`, to: address?.zip ?? 'store' }
     await ctx.commit([{ Put: { TableName: process.env.SHOP_TABLE, Item: shipment } }], {
-      events: [OrderShipped.create({ source: 'shipping', key: `shipped/${data.orderId}`, data })],
+      events: [OrderShipped.create({ source: 'shipping', key: `shipped/${orderId}`, data: { orderId, email } })],
     })
   },
   { emits: [OrderShipped] },

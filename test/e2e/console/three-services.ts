@@ -5,6 +5,7 @@ import type { Page } from 'playwright-core'
 import { checkAll, examine, holds, open, press, ROOT, say, send, shows, start, stop } from './kit.ts'
 
 const ORDER = JSON.stringify({ orderId: '17', email: 'customer@example.org', total: 12 }, undefined, 2)
+const PAID = JSON.stringify({ orderId: '17', email: 'customer@example.org' }, undefined, 2)
 
 /** The example with three services, with the mistake that its page suggests. */
 export async function followOneOrder(page: Page, folder: string): Promise<void> {
@@ -45,7 +46,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     assert.equal(await page.locator('.lanes path').count(), 4, 'one arrow for each way that an event has taken')
     await holds(page, { type: 'order.placed', source: 'shop', key: '', data: ORDER })
     await press(page, 'order.paid')
-    await holds(page, { source: 'payment', data: ORDER })
+    await holds(page, { source: 'payment', data: PAID })
     await page.locator('[name=data]').fill('"typed"')
     await press(page, 'order.placed')
     await holds(page, { source: 'shop', data: '"typed"' })
