@@ -1,7 +1,6 @@
 import type { Cancel, TimerKey } from '../event/event.ts'
 import { invalidEvent, type ValidEvent } from '../event/validate.ts'
 import { timerRowKey } from '../table/timer-row.ts'
-import { splitAdvice, tooManyActions } from './check-transaction.ts'
 
 /**
  * A named timer that a call sets or clears. `draftIndex` is the index in `drafts` of the event to schedule, and is missing
@@ -10,19 +9,12 @@ import { splitAdvice, tooManyActions } from './check-transaction.ts'
 export type TimerUse = TimerKey & { readonly path: string; readonly draftIndex?: number }
 
 /**
- * The maximum number of named timers in one call. Each timer needs at least two of a transaction's 100 actions. The
- * limit is checked before the timers are read, because `TransactGetItems` is also limited to 100 items.
- */
-const MAX_TIMERS = 50
-
-/**
  * Lists the named timers that a call sets or clears. Throws `INVALID_EVENT` if the call sets the same timer twice, or
  * both sets and clears it.
  */
 export function timersOf(
   drafts: readonly { readonly event: ValidEvent; readonly path: string }[],
   cancels: readonly Cancel[],
-  isOfHandler = false,
 ): readonly TimerUse[] {
   if (cancels.length === 0 && drafts.every(({ event }) => event.timer === undefined)) return []
 
@@ -44,9 +36,5 @@ export function timersOf(
   }
   for (const [n, cancel] of cancels.entries()) if ('timer' in cancel) add({ ...cancel, path: `cancels[${n}]` })
 
-  if (uses.size > MAX_TIMERS)
-    throw tooManyActions(
-      `the call names ${uses.size} timers. A transaction has room to set 33, or to clear ${MAX_TIMERS}. ${splitAdvice(isOfHandler)}`,
-    )
   return [...uses.values()]
 }

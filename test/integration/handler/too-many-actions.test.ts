@@ -43,3 +43,57 @@ describe('a commit with too many actions', () => {
     expect(kit.runs).toEqual(['pay a'])
   })
 })
+
+describe('the error for too many actions', () => {
+  type Kind = { group?: boolean; key?: boolean; writes?: number }
+
+  /** Commits `size` events in one page, and returns the error's message. `next` is what each page passes. */
+  async function refusalOf(size: number, { group, key, writes = 0 }: Kind, nexts: readonly unknown[] = ['more']) {
+    const shop = openWiredShop()
+    const TableName = shop.direct.outboxTable
+    const commit = (ctx: HandlerContext, next: unknown) =>
+      ctx.commit(
+        many(size * writes, (n) => ({ Put: { TableName, Item: { pk: { S: `item-${n}` }, sk: { S: '-' } } } })),
+        {
+          events: events(size).map((one, n) => ({
+            ...one,
+            ...(group && { group: `g${n}` }),
+            ...(key && { key: `k${n}` }),
+          })),
+          next,
+        },
+      )
+
+    let message = ''
+    await shop.write({ key: 'a' })
+    shop.handle = async ({ ctx }) => {
+      const page = shop.runs.length
+      if (page < nexts.length) await ctx.commit([], { next: nexts[page - 1] })
+      if (page === nexts.length) await commit(ctx, nexts.at(-1)).catch((error) => (message = error.message))
+    }
+    await shop.relayPending()
+    await shop.deliver()
+    return message
+  }
+
+  it.each<[Kind, string]>([
+    [{ key: true }, '98 such events'],
+    [{ group: true }, '49 such events'],
+    [{ group: true, key: true }, '32 such events'],
+    [{ group: true, key: true, writes: 1 }, '24 such events, with 1 write each'],
+    [{ writes: 2 }, '32 such events, with 2 writes each'],
+  ])('says how many events with %o fit into a page, and is right', async (kind, room) => {
+    const most = Number.parseInt(room, 10)
+    for (const size of [most + 1, 1000])
+      expect(await refusalOf(size, kind)).toContain(`so a page has room for ${room}. Make each page smaller.`)
+    expect(await refusalOf(most, kind)).toBe('')
+  })
+
+  it('advises pages only to a handler that has none', async () => {
+    const kind = { group: true, key: true }
+    expect(await refusalOf(40, kind, [undefined])).toContain(
+      '40 for events + 40 for their groups + 40 for their keys + 1 for the ledger = 121 actions. A transaction can have at most 100, so a page has room for 32 such events. Commit one page at a time',
+    )
+    expect(await refusalOf(40, kind, ['last', undefined])).toMatch(/32 such events. Make each page smaller.$/)
+  })
+})

@@ -13,7 +13,7 @@ import type { AttributeWrite } from '../../../src/transaction/item-forms.ts'
 import { proves } from '../../support/project/cases.ts'
 
 function parts(given: Partial<TransactionParts>): TransactionParts {
-  return { writes: [], guards: [], rows: [], numbered: 0, ...given }
+  return { writes: [], guards: [], rows: [], origin: 'producer', ...given }
 }
 
 function refusal(given: Partial<TransactionParts>): string {
@@ -47,22 +47,6 @@ function rowOf(item: AttributeItem, n = 0): TransactionParts['rows'][number] {
 }
 
 describe("the client-side check of DynamoDB's transaction limits", () => {
-  const writes = (count: number) => Array.from({ length: count }, (_, n) => put(itemOf(20, n)))
-
-  it('accepts 100 actions, and rejects 101 with a breakdown of the count', proves('transaction-limits'), () => {
-    const rows = ['a', 'b'].map((pk, n) => rowOf({ pk: { S: pk }, sk: { S: '-' } }, n))
-    expect(refusal({ writes: writes(98), rows })).toBe('taken')
-    expect(refusal({ writes: writes(99), rows })).toBe(
-      'Not sent: 99 writes + 2 for events and cancels (2 for an event with key and group) = 101 actions. A transaction can have at most 100. Split the work into several transactions, which are not atomic together. Each needs an event with its own key, and the same items in a retry.',
-    )
-    expect(refusal({ writes: writes(98), guards: [update({ pk: { S: 'g' } }, 'ledger')], rows })).toContain(
-      '98 writes + 1 of the ledger + 2 for events and cancels (2 for an event with key and group) = 101 actions',
-    )
-    expect(refusal({ writes: writes(98), rows, numbered: 1 })).toContain(
-      '1 for groups with "auto" numbers = 101 actions',
-    )
-  })
-
   it('accepts an item of 400 KB, and rejects one byte more', proves('transaction-limits'), () => {
     expect(refusal({ writes: [put(itemOf(MAX_ITEM_BYTES))] })).toBe('taken')
     expect(refusal({ writes: [put(itemOf(MAX_ITEM_BYTES + 1))] })).toBe(
