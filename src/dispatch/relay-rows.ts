@@ -58,7 +58,7 @@ export function createSendState(settled = new Set<string>()): SendState {
  * How long a row that matches no route stays pending before it becomes a dead letter, in milliseconds. This leaves time
  * to deploy the missing route. The wait starts at the row's `due` time, when the sweeper may first send it.
  */
-const ROUTE_WAIT_MS = 3_600_000
+export const ROUTE_WAIT_MS = 3_600_000
 
 /** An outbox row that is not yet relayed or dead. `answers` holds each destination's response. */
 type OpenRow = { readonly parsed: ParsedKeyedRow; readonly answers: Map<string, DeliveryResult> } & (

@@ -1,9 +1,12 @@
 import { SendMessageCommand } from '@aws-sdk/client-sqs'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, createLedger, createSqsQueue, on } from '../../../src/consumer/index.ts'
-import { createOutbox } from '../../../src/index.ts'
-import { listDeadLetters } from '../../../src/ops/index.ts'
+import type { WrittenRoute } from '../../../src/destination/publishers/written-routes.ts'
+import { createOutbox, type NewEvent } from '../../../src/index.ts'
+import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
+import type { HandlersStart } from '../../../src/testing/kit/start-parts.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 
 async function start() {
   const aws = await startLocalAws()
@@ -24,7 +27,7 @@ async function start() {
     )
   const write = (key: string, type = 'load.weighed') =>
     outbox.transact({ events: [{ source: 'scale', type, key, data: {} }] })
-  return { aws, runs, handler, write, warn }
+  return { aws, runs, handler, write, warn, outbox }
 }
 
 it('replaces the handlers and types of the consumer with that name, and leaves the others alone', async () => {
@@ -108,4 +111,85 @@ it('shows a rename and its rollback as on AWS, without a wait, even with a froze
 
   expect(runs).toEqual(['book 0', 'book-load 1'])
   expect((await listDeadLetters(aws.system())).items).toEqual([])
+})
+
+describe('after a rollback has removed a type', () => {
+  async function rollBack(options: { ignore?: string[] } = {}, ...others: (HandlersStart | WrittenRoute[])[]) {
+    const kit = await start()
+    const { aws, handler, outbox } = kit
+    const old = { name: 'books', handlers: [handler('book')] }
+    const next = { name: 'books', handlers: [handler('book'), handler('pay', 'load.graded')] }
+    await aws.deliverTo(next, ...others)
+    await aws.deliverTo({ ...old, ...options })
+
+    const write = (key: string, type: string, more: Partial<NewEvent> = {}) =>
+      outbox.transact({ events: [{ source: 'scale', type, key, group: 'g', data: {}, ...more }] })
+    const dead = async () => (await listDeadLetters(aws.system())).items.map(({ type, reason }) => `${type}: ${reason}`)
+    return { ...kit, write, dead, rollForward: () => aws.deliverTo(next) }
+  }
+  const DEAD = ['load.graded: no route takes this source and type']
+
+  it('its event stops its group, and is delivered in order if the type is back within the hour', async () => {
+    const { aws, runs, write, warn, dead, rollForward } = await rollBack()
+    await write('1', 'load.weighed')
+    await write('2', 'load.graded')
+    await write('3', 'load.weighed')
+    await write('4', 'load.weighed', { group: 'other' })
+    await aws.idle()
+    expect([runs.toSorted(), aws.unhandled().map(({ key }) => key)]).toEqual([['book 1', 'book 4'], ['2']])
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('No handler takes the type load.graded any more'))
+
+    await aws.advanceTime(HOUR)
+    await write('5', 'load.weighed')
+    await rollForward()
+    await aws.idle()
+    expect([runs.slice(2), await dead(), aws.unhandled()]).toEqual([['pay 2', 'book 3', 'book 5'], [], []])
+  })
+
+  it('its event is a dead letter after that hour, and runs only after a redrive', async () => {
+    const { aws, runs, write, dead, rollForward } = await rollBack()
+    await write('1', 'load.graded')
+    await write('2', 'load.weighed')
+    await aws.advanceTime(HOUR + 3 * MINUTE)
+    expect([runs, await dead()]).toEqual([['book 2'], DEAD])
+
+    await rollForward()
+    await aws.idle()
+    expect(runs).toEqual(['book 2'])
+    await redrive(aws.system(), { select: { all: true }, by: 'ann', outOfOrder: true })
+    await aws.idle()
+    expect([runs, await dead()]).toEqual([['book 2', 'pay 1'], []])
+  })
+
+  it.each(['g', undefined])(
+    'its timer with the group %s is a dead letter an hour after it has fired',
+    async (group) => {
+      const { aws, runs, write, dead, rollForward } = await rollBack()
+      await write('1', 'load.graded', { group, deliverAt: Date.now() + DAY })
+      await aws.advanceTime(DAY + 59 * MINUTE)
+      expect(await dead()).toEqual([])
+
+      await aws.advanceTime(DAY)
+      await rollForward()
+      await aws.idle()
+      expect([runs, await dead()]).toEqual([[], DEAD])
+    },
+  )
+
+  it.each<[string, Parameters<typeof rollBack>]>([
+    ['is ignored', [{ ignore: ['load.graded'] }]],
+    ['has another consumer', [{}, { name: 'mail', handlers: [on('load.graded', 'notify', () => {})] }]],
+    ['has a route of your own', [{}, [{ type: 'load.graded', to: [{ kind: 'sns-topic', name: 'loads' }] }]]],
+  ])('nothing waits if the type %s', async (_, given) => {
+    const { aws, runs, write, dead, rollForward } = await rollBack(...given)
+    await write('1', 'load.graded')
+    await write('2', 'load.weighed')
+    await aws.idle()
+    expect(runs).toEqual(['book 2'])
+
+    await aws.advanceTime(DAY)
+    await rollForward()
+    await aws.idle()
+    expect([runs, await dead(), aws.unhandled()]).toEqual([['book 2'], [], []])
+  })
 })
