@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { HandlerContext } from '../../../src/consumer/index.ts'
+import { createLedger, type HandlerContext, processOnce } from '../../../src/consumer/index.ts'
 import { HOUR } from '../../support/durations.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
@@ -41,6 +41,34 @@ describe('a commit with too many actions', () => {
     await kit.until(() => kit.isDead('a'))
     await worker.stop()
     expect(kit.runs).toEqual(['pay a'])
+  })
+
+  it('is a dead letter after one run on a standard queue', async () => {
+    const shop = openWiredShop({ fifo: false, handler: { maxAttempts: 3 } })
+    shop.handle = ({ ctx }) => commitOf(100)(ctx)
+    await shop.order(['a'])
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([['pay a'], ['a dead']])
+  })
+
+  it('is a dead letter after one run if the handler sends it with `transact`', async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: 3 } })
+    shop.handle = () => shop.outbox.transact({ events: events(101).map((one, n) => ({ ...one, key: `k${n}` })) })
+    await shop.order(['a'])
+    await shop.run(HOUR)
+    expect([shop.runs, await shop.listed()]).toEqual([['pay a'], ['a dead']])
+  })
+
+  it('exhausts `processOnce` after one run, with the count in its reason', async () => {
+    const { direct, ledgerTable, clock, outbox } = openWiredShop()
+    const ledger = createLedger({ client: direct.dynamo, tableName: ledgerTable, clock })
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const options = { consumer: 'c', handler: 'pay', eventId: 'e', outbox, clock, logger }
+    expect(await processOnce(ledger, options, commitOf(100))).toMatchObject({
+      status: 'exhausted',
+      attempts: 1,
+      reason: expect.stringContaining('room for 98 such events'),
+    })
   })
 })
 
