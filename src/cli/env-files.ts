@@ -24,7 +24,8 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
     if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
       throw usageError(`There is no file ${file}. Check --env-file.`)
 
-    const variables = parse(readTextFile(file))
+    // dotenv skips each line that sets no variable.
+    const variables = parse(readTextFile(file, ['empty', 'fence']))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))
     for (const [name] of added) origins.set(name, file)

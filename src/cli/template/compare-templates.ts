@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
+import { readUserFile } from '../../console/loader/user-file.ts'
 import type { RouteFilter } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
-import { readTextFile } from '../text-file.ts'
 import { EDITED_BY, SECURITY_SETTINGS, type Template } from './cloudformation.ts'
 import { findLostRoutes } from './compare-routes.ts'
 import { destinationsIn } from './own-destinations.ts'
@@ -32,12 +32,12 @@ type Comparison = {
  * formatting does not matter.
  */
 export function compareWithPrevious(path: string, template: Template, routes: readonly RouteFilter[]): Comparison {
-  const previous = readTemplate(path)
+  const { previous, fault } = readTemplate(path)
   if (!previous?.Resources)
     return {
       losses: [],
       warnings: [
-        `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
+        `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. ${fault ? `${fault} ` : ''}Before you deploy, check in a change set that no queue or table is removed.`,
       ],
     }
 
@@ -69,11 +69,12 @@ export function compareWithPrevious(path: string, template: Template, routes: re
   return { losses, warnings }
 }
 
-function readTemplate(path: string): Partial<Template> | null | undefined {
+function readTemplate(path: string): { readonly previous?: Partial<Template> | null; readonly fault?: string } {
   try {
-    return JSON.parse(readTextFile(path))
+    const { text, fault } = readUserFile(path, ['utf-16'])
+    return fault === undefined ? { previous: JSON.parse(text) } : { fault }
   } catch {
-    return undefined
+    return {}
   }
 }
 

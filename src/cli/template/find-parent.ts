@@ -1,5 +1,6 @@
-import { readdir, readFile, stat } from 'node:fs/promises'
+import { readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { readUserFile } from '../../console/loader/user-file.ts'
 
 const TEMPLATE_FILE = /\.(ya?ml|json|template)$/
 /** CloudFormation accepts no larger template. */
@@ -40,7 +41,7 @@ async function readParent(file: string, path: string): Promise<Parent | undefine
   const found = await stat(file)
   if (!found.isFile() || found.size > MAX_TEMPLATE_BYTES) return undefined
 
-  const text = (await readFile(file, 'utf8')).replace(STRING_OR_COMMENT, '$1')
+  const text = readUserFile(file, []).text.replace(STRING_OR_COMMENT, '$1')
   const paths = Array.from(text.matchAll(LOCAL_PATH), ([, key, value = '']) => ({ key, value: value.trim() }))
   const mentions = paths.filter(({ value }) => resolve(dirname(file), value) === resolve(path))
   // The output of `sam package` keeps the asset's path, but nests a URL.

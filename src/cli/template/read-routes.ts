@@ -23,19 +23,33 @@ const TOKEN = new RegExp(String.raw`[{}]|(${STRING.source})(\s*:)?`, 'g')
 
 const lineAt = (text: string, index: number): number => text.slice(0, index).split('\n').length
 
+/** What people write into JSON by mistake, outside its strings. Node's own message has no position for most of it. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/\/[/*]|#/, 'JSON allows no comments.'],
+  [/,\s*[\]}]/, 'JSON allows no trailing commas.'],
+  [/['‘’“”„]|[{,]\s*\w+\s*:/, 'JSON needs straight double quotes around each name and text.'],
+  [/[^\S \t\r\n]|\u200b/, 'It has an invisible character, such as a no-break space.'],
+]
+
 function parse(file: string, text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    const place = /\(line \d+ column \d+\)/.exec(thrownReason(error))?.[0] ?? placeOfCommentOrComma(text)
-    throw usageError(`${file} is not valid JSON${place && ` ${place}`}. JSON allows no comments or trailing commas.`)
+    throw usageError(`${file} is not valid JSON${explainInvalid(text, thrownReason(error))}`)
   }
 }
 
-/** Node's own message has no position for a comment, or for a comma at the end of a list. */
-function placeOfCommentOrComma(text: string): string {
-  const index = text.replace(STRING, ({ length }) => '_'.repeat(length)).search(/,\s*\]|\/[/*]/)
-  return index < 0 ? '' : `(line ${lineAt(text, index)})`
+/** Returns the end of a sentence: the place and the kind of the first mistake, as far as they are known. */
+function explainInvalid(text: string, reason: string): string {
+  const withoutStrings = text.replace(STRING, ({ length }) => `"${'_'.repeat(length - 2)}"`)
+  const [first] = MISTAKES.map(([pattern, rule]) => ({ index: withoutStrings.search(pattern), rule }))
+    .filter(({ index }) => index >= 0)
+    .sort((one, other) => one.index - other.index)
+
+  const place = /\(line \d+ column \d+\)/.exec(reason)?.[0] ?? (first && `(line ${lineAt(text, first.index)})`)
+  const isCutOff = withoutStrings.split(/[[{]/).length > withoutStrings.split(/[\]}]/).length
+  const cause = first?.rule ?? (isCutOff ? 'It is cut off, or lacks a closing bracket.' : undefined)
+  return `${place ? ` ${place}` : ''}.${cause ? ` ${cause}` : ''}`
 }
 
 /** Throws if an object has a key twice. `JSON.parse` keeps only the last value, so a route would silently be lost. */

@@ -1,10 +1,10 @@
-import { readFileSync, realpathSync } from 'node:fs'
+import { realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { MAX_STARTS } from '../../testing/lambda/failed-start.ts'
-import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
+import { isTypeScript, nearestConfig, tsconfigOf, withBases } from './tsconfig-of.ts'
+import { readUserFile } from './user-file.ts'
 
 type NodeArguments = readonly string[]
 
@@ -97,6 +97,13 @@ const USE_ESM =
  * starts with the caller's `guesses`.
  */
 export function loadAdvice(file: string, error: string, guesses: readonly string[] = []): readonly string[] {
+  const fault = faultOf(file)
+  if (fault !== undefined) return [fault]
+  // A spoiled tsconfig is ignored, which need not be the cause.
+  return [...configsOf(file).flatMap((config) => faultOf(config) ?? []), ...errorAdvice(file, error, guesses)]
+}
+
+function errorAdvice(file: string, error: string, guesses: readonly string[]): readonly string[] {
   if (TOP_LEVEL_AWAIT.test(error)) return [`Only an ES module can use \`await\` outside an async function. ${USE_ESM}`]
   if (MODULE_SYNTAX.test(error))
     return [`Node has loaded an ES module as CommonJS. ${USE_ESM}`, ...typeScriptAdvice(file)]
@@ -104,7 +111,6 @@ export function loadAdvice(file: string, error: string, guesses: readonly string
     return [
       'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',
     ]
-  if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
   return [...guesses, ...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file)]
 }
 
@@ -121,12 +127,20 @@ function typeScriptAdvice(file: string): readonly string[] {
   return lacksTsx ? ['If Node cannot load your TypeScript: npm install --save-dev tsx'] : []
 }
 
-function isUtf16(file: string): boolean {
+/** The tsconfig files that the loaders of a file use. Without tsx, there are none. */
+function configsOf(file: string): readonly string[] {
+  if (findTsx(file) === undefined) return []
+  const chosen = process.env['TSX_TSCONFIG_PATH']
+  const configs = chosen ? [resolve(chosen)] : [dirname(resolve(file)), process.cwd()].map(nearestConfig)
+  return [...new Set(configs.flatMap((config) => (config === undefined ? [] : withBases(config))))]
+}
+
+function faultOf(file: string): string | undefined {
   try {
-    return getBOMEncoding(readFileSync(file))?.startsWith('utf-16') === true
+    return readUserFile(file, ['invalid-bytes', 'empty']).fault
   } catch {
     // A build may just have deleted the file.
-    return false
+    return undefined
   }
 }
 

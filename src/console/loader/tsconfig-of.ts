@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { getTsconfig, type TsconfigResult } from 'get-tsconfig'
+import { getExtendsChain, getTsconfig, type TsconfigResult } from 'get-tsconfig'
 
 export function isTypeScript(file: string): boolean {
   return /\.[cm]?tsx?$/.test(file)
@@ -42,5 +42,14 @@ export function tsconfigOf(folder: string): TsconfigResult | undefined {
     return undefined
   } finally {
     isReading = false
+  }
+}
+
+/** Returns the path of a config, and those of the configs that it extends, as far as they can be found. */
+export function withBases(config: string): readonly string[] {
+  try {
+    return getExtendsChain(config).map(({ path }) => path)
+  } catch {
+    return [config]
   }
 }

@@ -223,7 +223,7 @@ it.each<[string, unknown, readonly string[], RegExp]>([
     /has the key "type" twice in one object \(line 2\)/,
   ],
   ['the routes as a consumer file', undefined, ['package.json'], /package\.json .* --routes/],
-  ['an empty file', Buffer.from(''), [], /routes\.json is not valid JSON\./],
+  ['an empty file', Buffer.from(''), [], /routes\.json is empty\.\n/],
   ['a missing file', undefined, ['--routes', 'missing.json'], /There is no file "missing\.json"/],
   ['an empty file name', undefined, ['--routes', ''], /There is no file ""/],
   ['two files', ROUTES, ['--routes', 'other.json'], /--routes takes one file/],
