@@ -1,8 +1,7 @@
 import { stopReason } from '../base/stop-reason.ts'
-import { sourceQualifiedId } from '../event/event.ts'
 import { MAX_COUNT } from '../event/hashed-id.ts'
 import { type Claim, CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
-import { eventNamesOf, isExpired, type LedgerRow } from '../ledger/format/ledger-row.ts'
+import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import {
   cursorOf,
   firstQueueOf,
@@ -10,14 +9,16 @@ import {
   isClaimed,
   isDone,
   isGivenUp,
+  isSkipped,
   stateOf,
   wasHandled,
 } from '../ledger/format/state.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
-import { rivalsByVersion } from '../ledger/manifests/version-list.ts'
+import { heirsOf, rivalsByVersion } from '../ledger/manifests/version-list.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { retryAfterOutage, retryUntilDeadline } from './result/ledger-writes.ts'
-import type { AttemptDependencies, Retry, Task } from './task/task.ts'
+import { keysOfRivals, type RivalRow, rivalRows } from './rival-rows.ts'
+import type { Abandoned, AttemptDependencies, Retry, Task } from './task/task.ts'
 import { readInTime } from './timeout/request-limit.ts'
 
 /*
@@ -27,17 +28,17 @@ import { readInTime } from './timeout/request-limit.ts'
  *   1. A command has addressed it to this name, or it came via another queue.     run
  *   2. No rival has run since the event was written.                              run
  *   3. This version is so new that the rivals' processes may not know of it.      wait
- *   4. No rival has begun the event.                                              run
+ *   4. No rival has begun the event here (rival-rows.ts).                         run
  *   5. A rival is running it.                                                     wait
- *   6. The rivals of one version have all finished it.                            skip
+ *   6. The rivals of one version have all finished it, on a delivery of their
+ *      own, and this handler has not begun it.                                    skip
  *   7. Otherwise.                                                                 stop: a dead letter, which a redrive runs
  *
  * Rule 6 loses nothing, even if this handler does other work. Without a second delivery, it would never get the event.
  */
 
 export type RivalVerdict =
-  /** `abandoned` are the rivals' unfinished rows, which this handler replaces. */
-  | { readonly status: 'run'; readonly abandoned?: readonly LedgerRow[] }
+  | { readonly status: 'run'; readonly abandoned?: Abandoned }
   | { readonly status: 'wait'; readonly due: number }
   | { readonly status: 'skip'; readonly rivals: readonly string[] }
   | { readonly status: 'stop'; readonly reason: string }
@@ -53,7 +54,7 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
 
   const list = await readInTime(clock, task, versions.list())
   if ('status' in list) return list
-  const handler = { name: claim.name, type: event.type, time: earliestRun(task) }
+  const handler = { name: claim.name, type: event.type, time: earliestRun(task, claim) }
   const isOwed = isAddressed(task, claim) || cameThroughOtherQueue(claim, versions)
   const byVersion = isOwed ? [] : rivalsByVersion(list, versions.own, handler)
   if (byVersion.length === 0) return RUN
@@ -62,30 +63,34 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
   if (typeof knownAt !== 'number') return knownAt
   if (clock.now() < knownAt) return { status: 'wait', due: knownAt }
 
-  // If an event of another source has the same id, a name's row can be under either of two ids.
-  const ids = new Set([task.arrival.id, sourceQualifiedId({ ...eventNamesOf(event), id: event.id })])
-  const keys = [...new Set(byVersion.flat())].flatMap((name) => Array.from(ids, (id) => ({ id, name })))
-  const read = await readInTime(clock, task, versions.readRows(keys))
+  const read = await readInTime(clock, task, versions.readRows(keysOfRivals(byVersion.flat(), task.arrival.id, event)))
   if ('status' in read) return read
 
-  const { source } = eventNamesOf(event)
-  const isOfEvent = (row: LedgerRow): boolean =>
-    !isExpired(row, clock.now()) &&
-    (event.life === undefined || row.round >= event.life) &&
-    (row.event?.source ?? source) === source
-  const rows = read.flatMap((row) => (row !== undefined && isOfEvent(row) ? row : []))
-  const verdict = decide({ task, claim, byVersion, rows, now: clock.now(), random: clock.random })
-  if (verdict.status !== 'run' || !verdict.abandoned?.some(isClaimed)) return verdict
+  const now = clock.now()
+  const rows = rivalRows(read, { name: claim.name, event, via: versions.via, list, now })
+  const verdict = decide({ task, claim, ...withoutForeign(byVersion, rows), now, random: clock.random })
+  if (verdict.status !== 'replace') return verdict
 
-  // The lease of such a row has expired, but its process may only be frozen, and could still commit.
-  const fenced = await readInTime(clock, task, versions.fenceRows(verdict.abandoned))
+  // The lease of a claimed row has expired, but its process may only be frozen, and could still commit.
+  const fenced = verdict.rows.some(isClaimed)
+    ? await readInTime(clock, task, versions.fenceRows(verdict.rows))
+    : verdict.rows
   if (fenced === 'changed') return { status: 'wait', due: clock.now() + CONTENDED_MS }
-  return 'status' in fenced ? fenced : { status: 'run', abandoned: fenced }
+  if ('status' in fenced) return fenced
+
+  const replaced = fenced.map(({ name }) => name)
+  return { status: 'run', abandoned: { rows: fenced, heirs: heirsOf(replaced, list, versions.own, handler) } }
 }
 
-/** Rule 1. A row has no `version` if its first message named this handler, as that of `redrive --as` does. */
-function isAddressed({ job }: Task, claim: Claim): boolean {
-  return job.isReplayed === true || (job.kind === 'run' && (claim.row ?? job).version === undefined)
+/** Rule 1. */
+function isAddressed({ job, arrival }: Task, { name, row }: Claim): boolean {
+  // Only a command reopens a row that was finished, declined or skipped. That also holds for the redrive of its failure.
+  if (wasHandled(row) || row?.declinedBy !== undefined) return true
+  if (job.isUnseen) return false
+  if (job.isReplayed || arrival.returnedTo?.has(name)) return true
+
+  // A row has no `version` if its first message named this handler, as that of `redrive --as` does.
+  return job.kind === 'run' && (row ?? job).version === undefined
 }
 
 /**
@@ -98,28 +103,48 @@ function cameThroughOtherQueue({ row }: Claim, { queue }: VersionWatch): boolean
 
 /**
  * The earliest time at which a rival can have got the event. A producer may set any `time`, so the time of the message
- * or row counts too. A redriven or parked event has a new message, which says nothing about its age.
+ * or row counts too. A redriven or parked event has a new message, so its ledger row tells its age.
  */
-function earliestRun({ arrival: { event, sentAt, created, redriven, parked } }: Task): number {
-  if (redriven || parked !== undefined) return 0
-  return Math.min(Date.parse(event?.time ?? '') || 0, sentAt ?? created ?? 0)
+function earliestRun({ job, arrival }: Task, { row }: Claim): number {
+  const { event, sentAt, created, redriven, parked } = arrival
+  const arrived = redriven || parked !== undefined ? row?.since : sentAt
+  return job.isUnseen ? 0 : Math.min(Date.parse(event?.time ?? '') || 0, created ?? arrived ?? 0)
 }
 
-type Facts = {
+type Rivals = {
+  readonly byVersion: readonly (readonly string[])[]
+  /** Their rows for this event. */
+  readonly rows: readonly RivalRow[]
+}
+
+function withoutForeign(byVersion: Rivals['byVersion'], rows: Rivals['rows']): Rivals {
+  const { foreign = [], others = [] } = Object.groupBy(rows, ({ origin }) => (origin === 'foreign' ? origin : 'others'))
+  const stayed = byVersion.map((rivals) => rivals.filter((name) => !foreign.some(isOf(name))))
+  return { byVersion: stayed.filter((rivals) => rivals.length > 0), rows: others }
+}
+
+type Facts = Rivals & {
   readonly task: Task
   readonly claim: Claim
-  readonly byVersion: readonly (readonly string[])[]
-  /** The rivals' rows for this event. */
-  readonly rows: readonly LedgerRow[]
   readonly now: number
   readonly random: () => number
 }
 
+/** The handler runs in place of rivals that have left these rows unfinished. */
+type Replace = { readonly status: 'replace'; readonly rows: readonly LedgerRow[] }
+
 /** Rules 4 to 7. */
-function decide({ task, claim, byVersion, rows, now, random }: Facts): RivalVerdict {
+function decide(facts: Facts): RivalVerdict | Replace {
+  const { task, claim, byVersion, rows, now, random } = facts
+  const { finishedBy, returnedTo } = task.arrival
+  const rivals = [...new Set(byVersion.flat())].sort()
+
   // A worker's outbox row lists the finished handlers for longer than the ledger keeps their rows.
-  const expired = byVersion.flat().filter((name) => task.arrival.finishedBy?.has(name) && !rows.some(isOf(name)))
-  const begun = [...new Set([...rows.filter(hasBegun).map(({ name }) => name), ...expired])].sort()
+  const isFinished = (name: string): boolean =>
+    rows.some(isOf(name)) ? rows.filter(isOf(name)).some(hasFinished) : finishedBy?.has(name) === true
+  const begun = rivals.filter(
+    (name) => isFinished(name) || returnedTo?.has(name) || rows.filter(isOf(name)).some(hasBegun),
+  )
   if (begun.length === 0) return RUN
 
   const running = rows.find((row) => isClaimed(row) && row.lease > now)
@@ -129,18 +154,46 @@ function decide({ task, claim, byVersion, rows, now, random }: Facts): RivalVerd
     return { status: 'wait', due: now + backoff + Math.ceil(CONTENDED_MS * (1 + 4 * random())) }
   }
 
-  const isFinished = (name: string): boolean => expired.includes(name) || rows.filter(isOf(name)).some(hasFinished)
-  const unfinished = begun.filter((name) => !isFinished(name))
-  // Work that has begun beside the finished rivals is missing, and so is the rest of this handler's own pages.
-  const isHalfDone = (rivals: readonly string[]): boolean =>
-    byVersion.some((all) => all.some((name) => rivals.includes(name)) && all.some((name) => unfinished.includes(name)))
-  const complete = byVersion.find((rivals) => rivals.every(isFinished) && !isHalfDone(rivals))
-  if (complete !== undefined && cursorOf(claim.row) === undefined) return { status: 'skip', rivals: complete }
+  const { finished = [], unfinished = [] } = Object.groupBy(begun, (name) =>
+    isFinished(name) ? 'finished' : 'unfinished',
+  )
+  const complete = findComplete(facts, finished, unfinished)
+  if (complete !== undefined) return { status: 'skip', rivals: whoDidTheWork(complete, rows) }
 
   // A worker's `redrive --as` has no message, so it writes the new name into the old name's row.
   const isAllowed = isRedrivenAfterStop(task, claim) || rows.some((row) => isGivenUp(row) && row.movedTo === claim.name)
-  if (!isAllowed) return { status: 'stop', reason: stopReason(begun, begun.filter(isFinished)) }
-  return { status: 'run', abandoned: rows.filter((row) => !isDone(row) && !hasLetter(row)) }
+  if (!isAllowed) return { status: 'stop', reason: stopReason(begun, finished) }
+
+  const abandoned = rows.filter((row) => !isDone(row) && !hasLetter(row))
+  return abandoned.length === 0 ? RUN : { status: 'replace', rows: abandoned }
+}
+
+/** Rule 6. Returns the rivals for which the handler skips the event, if there are any. */
+function findComplete(
+  { task, claim, byVersion, rows }: Facts,
+  finished: readonly string[],
+  unfinished: readonly string[],
+): readonly string[] | undefined {
+  // A repair has asked for the work of such a rival, whatever other names have finished.
+  const isRepairOpen = unfinished.some((name) => task.arrival.returnedTo?.has(name))
+  if (isRepairOpen || hasTried(claim) || isInReplay(task, claim)) return undefined
+
+  // `replay --missing` keeps each event that a former name has finished, however that name has got it.
+  const isProven = (name: string): boolean =>
+    finished.includes(name) && (task.job.isUnseen || !rows.some((row) => row.name === name && row.origin === 'given'))
+  const isHalfDone = (rivals: readonly string[]): boolean =>
+    byVersion.some((all) => all.some((name) => rivals.includes(name)) && all.some((name) => unfinished.includes(name)))
+  return byVersion.find((rivals) => rivals.every(isProven) && !isHalfDone(rivals))
+}
+
+/** Replaces each rival that has only skipped the event with those for which it has. */
+function whoDidTheWork(rivals: readonly string[], rows: readonly LedgerRow[]): readonly string[] {
+  return [...new Set(rivals.flatMap((name) => rows.filter(isOf(name)).find(isSkipped)?.skippedFor ?? name))]
+}
+
+/** Whether the handler itself has failed on the event, or committed a page. It then owes the event. */
+function hasTried({ row, runs }: Claim): boolean {
+  return cursorOf(row) !== undefined || (runs > 1 && row?.errors !== undefined)
 }
 
 const isOf =
@@ -162,10 +215,16 @@ function hasFinished(row: LedgerRow): boolean {
   return stateOf(row) === 'handled' || wasHandled(row)
 }
 
-/** Whether an operator has answered the dead letter of rule 7. A round that is a timestamp comes from a replay. */
-function isRedrivenAfterStop({ arrival }: Task, { row, round }: Claim): boolean {
-  const life = arrival.event?.life ?? 0
-  return round - life >= MAX_COUNT || (row?.stoppedIn !== undefined && row.stoppedIn >= life && round > row.stoppedIn)
+/** A round that is a timestamp comes from a replay. */
+function isInReplay({ arrival }: Task, { round }: Claim): boolean {
+  return round - (arrival.event?.life ?? 0) >= MAX_COUNT
+}
+
+/** Whether an operator has answered the dead letter of rule 7. */
+function isRedrivenAfterStop(task: Task, claim: Claim): boolean {
+  const stoppedIn = claim.row?.stoppedIn
+  const wasStopped = stoppedIn !== undefined && stoppedIn >= (task.arrival.event?.life ?? 0)
+  return isInReplay(task, claim) || (wasStopped && claim.round > stoppedIn)
 }
 
 /**

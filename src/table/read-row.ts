@@ -54,6 +54,8 @@ export type PendingRow = RowKey & {
    */
   readonly redrivesStored: boolean
   readonly accepted: ReadonlySet<string>
+  /** For a worker's row: the handlers to which a repair has returned it. */
+  readonly returned?: ReadonlySet<string> | undefined
   /**
    * The destinations that have permanently rejected the event since it was written or last redriven. `failure` holds
    * the reason.
@@ -133,7 +135,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
   const version = wholeNumber(image['v'])
   if (version !== undefined && version > rowVersion(key)) return { kind: 'newer', key }
 
-  const { body: stored, accepted, refused } = image
+  const { body: stored, accepted, refused, returned } = image
   const body = bodyOf(stored) ?? ''
   const forgotten = stored === undefined && image['forgotten'] !== undefined
   const names = rowNames(key)
@@ -162,6 +164,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
     redrivesStored: image['redrives'] !== undefined,
     accepted: textsOf(accepted),
     refused: refused && textsOf(refused),
+    returned: returned && textsOf(returned),
     failure: textOf(image['failure']),
     type: textOf(image['type']),
     created: numberOf(image['created']),

@@ -230,6 +230,11 @@ export function isDeclined(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'handled' && row?.declinedBy === row?.token
 }
 
+/** Whether the handler has left the event to its rivals. That is a missed delivery, and not finished work. */
+export function isSkipped<Row extends LedgerRow>(row: Row | undefined): row is Row & Required<Pick<Row, 'skippedFor'>> {
+  return isDeclined(row) && row?.skippedFor !== undefined
+}
+
 /** Whether the event was given up because `ctx.commit` has refused its replay. Such a dead letter holds no group. */
 export function isRefusedReplay(row: LedgerRow): boolean {
   return row.refusedIn === row.round

@@ -51,6 +51,9 @@ export function afterTakeover(list: readonly ListedVersion[], own: Version, now:
   return [{ ...own, since: listedSince(list, own.id, now) ?? now }, ...others].slice(0, MAX_VERSIONS)
 }
 
+/** A handler, with the type of an event and the earliest time at which any version can have got it. */
+type HandlerOfEvent = { readonly name: string; readonly type: string; readonly time: number }
+
 /**
  * Returns the rivals of a handler for an event type, with one list for each version that may have run since `time` and
  * has any. `own` need not be listed yet.
@@ -58,21 +61,36 @@ export function afterTakeover(list: readonly ListedVersion[], own: Version, now:
 export function rivalsByVersion(
   list: readonly ListedVersion[],
   own: Version,
-  { name, type, time }: { readonly name: string; readonly type: string; readonly time: number },
+  { name, type, time }: HandlerOfEvent,
 ): readonly (readonly string[])[] {
   const recent = list.filter(({ id, replaced = time }) => id !== own.id && replaced + WATCHED_FOR_MS >= time)
   if (recent.length === 0) return []
 
-  const takersIn = ({ handlers }: Version): readonly string[] =>
-    handlers.flatMap((one) => (one.types?.includes(type) === false ? [] : one.name))
-  const versions = [own, ...list].map(takersIn)
+  const versions = [own, ...list].map((version) => takersIn(version, type))
   const takerOf = (one: string) => ({ name: one, beside: new Set(versions.filter((all) => all.includes(one)).flat()) })
   const takers = [...new Set(versions.flat())].map(takerOf)
   const taker = takerOf(name)
 
   return recent
-    .map((version) => takersIn(version).filter((other) => isRival(takers, taker, other)))
+    .map((version) => takersIn(version, type).filter((other) => isRival(takers, taker, other)))
     .filter((rivals) => rivals.length > 0)
+}
+
+/** Returns the other handlers of `own` that have one of the `replaced` names as a rival too, as the parts of a split do. */
+export function heirsOf(
+  replaced: readonly string[],
+  list: readonly ListedVersion[],
+  own: Version,
+  handler: HandlerOfEvent,
+): readonly string[] {
+  const rivalsOf = (name: string): readonly string[] => rivalsByVersion(list, own, { ...handler, name }).flat()
+  return takersIn(own, handler.type).filter(
+    (name) => name !== handler.name && rivalsOf(name).some((rival) => replaced.includes(rival)),
+  )
+}
+
+function takersIn({ handlers }: Version, type: string): readonly string[] {
+  return handlers.flatMap((one) => (one.types?.includes(type) === false ? [] : one.name))
 }
 
 /** Every process reads the list every 10 seconds. Versions are nearly equal, so gzip keeps that read small. */

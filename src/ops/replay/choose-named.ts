@@ -1,5 +1,5 @@
 import { roundFrom } from '../../event/hashed-id.ts'
-import { isActive, isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
+import { isActive, isDone, isGivenUp, isSkipped, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { anyOf } from '../one-or-many.ts'
 import { type HandlerRow, readHandlers } from '../store/read-handlers.ts'
 import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
@@ -7,7 +7,7 @@ import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { isKept, type KeptReason, type NotSent } from './replay-summary.ts'
-import { aboveDiscard, NAMED_ROUND } from './rounds.ts'
+import { aboveClosed, NAMED_ROUND } from './rounds.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
 
 /*
@@ -21,7 +21,7 @@ import type { ReplayOptions } from './selection/replay-options.ts'
  *   5. It is a dead letter, or is parked behind one.                      dead
  *   6. With `missing`: every other event.                                 finished, too-old, or why it is kept
  *   7. The handler is still working on it.                                retrying, with one exception (see below)
- *   8. The handler has started the replay, and so has finished it.        replayed
+ *   8. The handler has started the replay, and has not skipped it.        replayed
  *   9. Otherwise.                                                         send
  */
 
@@ -80,7 +80,7 @@ export function chooseNamed(
       if (decision === 'send') {
         notice?.({ ...handler, event, wasReplayed: isDone(handler.own) && hasReached(handler, storedNamedRound) })
         const asMissing = choice?.subscribers.find(({ name }) => name === handler.name)
-        subscribers.push(asMissing ?? { ...subscriberOf(handler), round: aboveDiscard(handler, roundToSend) })
+        subscribers.push(asMissing ?? { ...subscriberOf(handler), round: aboveClosed(handler, roundToSend) })
       } else passedOver.push({ name: handler.name, because: decision })
     }
 
@@ -100,7 +100,9 @@ function decide(handler: HandlerRow, { missing, kept, withDiscarded, replayRound
   if (stateOf(row) === 'discarded' && !withDiscarded) return 'discarded'
   if (stateOf(row) === 'discarded') return missing === undefined ? 'send' : (kept ?? 'finished')
   if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
-  if (missing !== undefined) return isDone(own) ? 'finished' : (kept ?? 'too-old')
+  if (missing !== undefined) return isDone(own) && !isSkipped(own) ? 'finished' : (kept ?? 'too-old')
+
+  if (isSkipped(own)) return 'send'
 
   const hasStarted = replayRound !== undefined && hasReached(handler, replayRound)
   if (isActive(own)) {

@@ -11,8 +11,10 @@ import type { PendingRow } from '../../table/read-row.ts'
 import { keyText } from '../../table/row.ts'
 import { eventIn } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { ReplayRecord } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
+import { unseenHandlers } from './unseen-handlers.ts'
 
 /** Sends one event of a replay. Resolves to false if the event is rejected. */
 export type Send = (row: PendingRow, handlers: readonly string[], round?: number) => Promise<boolean>
@@ -39,10 +41,14 @@ export function createCallbackSender({ handle }: ReplayOptions, stop: AbortContr
 /** Returns a function that sends an event to a consumer's queue, in the same message format as the relay. */
 export function createQueueSender(
   { sqs, clock }: CheckedSystem,
-  queueUrl: string,
+  consumer: WiredConsumer,
   record: ReplayRecord,
-  { withEvents }: ReplayOptions,
+  options: ReplayOptions,
 ): Send {
+  const { queueUrl } = consumer
+  const unseen = unseenHandlers(consumer, options)
+  const flags = { ...(options.withEvents && { events: true as const }), ...(unseen.length > 0 && { unseen }) }
+
   const publisher = createSqsPublisher({ client: sqs, queueUrl, name: 'replay' })
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -52,7 +58,7 @@ export function createQueueSender(
   return async (row, handlers, round = record.round) => {
     // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
     // delivery has round 0.
-    const rerun = encodeRerun({ round, handlers, ...(withEvents && { events: true }) })
+    const rerun = encodeRerun({ round, handlers, ...flags })
     const message = {
       ...outgoingMessage(row),
       deduplicationId: sha256(`${record.name} ${round} ${keyText(row)}`),

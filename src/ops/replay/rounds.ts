@@ -1,4 +1,4 @@
-import { stateOf } from '../../ledger/format/state.ts'
+import { isSkipped, stateOf } from '../../ledger/format/state.ts'
 import type { HandlerRow } from '../store/read-handlers.ts'
 
 /**
@@ -8,7 +8,11 @@ import type { HandlerRow } from '../store/read-handlers.ts'
  */
 export const NAMED_ROUND = 100_000
 
-/** A discard can raise the row's round, in order to stop messages that are still queued. Ours must be above that. */
-export function aboveDiscard({ own }: HandlerRow, round: number): number {
-  return own !== undefined && stateOf(own) === 'discarded' ? Math.max(round, own.round + 1) : round
+/**
+ * A discarded or skipped event runs only in a round above that of its row. A discard can have raised that round, in order
+ * to stop messages that are still queued.
+ */
+export function aboveClosed({ own }: HandlerRow, round: number): number {
+  if (own === undefined) return round
+  return stateOf(own) === 'discarded' || isSkipped(own) ? Math.max(round, own.round + 1) : round
 }

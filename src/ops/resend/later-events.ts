@@ -1,6 +1,6 @@
 import { formatSequence } from '../../event/event.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isActive, isDeclined, isDone, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { isActive, isDeclined, isDone, isSkipped, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { groupKey } from '../../table/row.ts'
 import { foundRow, readGroupItems } from '../store/dynamo-outbox-rows.ts'
@@ -21,7 +21,7 @@ import type { QueueContents } from './queued-since.ts'
  *   1. The handler has finished it.                                              yes
  *   2. It was redriven, is parked, or holds its group.                           yes
  *   3. The handler or a former name has begun it, and it is not sent again.      yes
- *   4. It was discarded or declined, or is a dead letter that holds nothing.     no
+ *   4. It was discarded, declined or skipped, or is dead and holds nothing.      no
  *   5. A version without the handler has consumed its message.                   no
  *   6. Its message may be queued (queued-since.ts).                              yes
  *   7. Otherwise, it is lost too, or the relay has yet to send it.               no
@@ -146,7 +146,7 @@ async function overtakes(
     sentAt: isEnded ? undefined : Math.max(sent?.at ?? 0, summary.created ?? 0),
   }
 
-  const isOwn = takesIt && !later.rows.some((one) => one.name === handler && isDeclined(one))
+  const isOwn = takesIt && !later.rows.some((one) => one.name === handler && isDeclined(one) && !isSkipped(one))
   return (isOwn ? [handler] : others).some((name) => runsFirst(context, later, name))
 }
 
@@ -161,7 +161,7 @@ function othersThatCount({ consumer, command }: Context, handler: string, type: 
 function runsFirst({ consumer, command, queue }: Context, later: LaterEvent, handler: string): boolean {
   const { rows, isCovered, sentAt } = later
   const own = rows.find(({ name }) => name === handler)
-  if (isDone(own)) return wasHandled(own)
+  if (isDone(own) && !isSkipped(own)) return wasHandled(own)
   if (stateOf(own) === 'redriven' || placeInHold(own) !== undefined) return true
 
   const formers = formerNames(consumer, handler, later.type).map(({ other }) => other)

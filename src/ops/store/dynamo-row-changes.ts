@@ -8,6 +8,7 @@ import { eventIdentityOf, storedIdOf } from '../../table/read-row.ts'
 import { rowKey } from '../../table/row.ts'
 import {
   type OperatorChange,
+  type Return,
   TO_FORGET_KEY,
   TO_SET_ASIDE,
   toDiscard,
@@ -43,14 +44,14 @@ export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
   return changeRow(system, row, toRedrive(row, actOn(system, row, entry)))
 }
 
-/** Lets a worker run a finished row again, except in the `finished` handlers. */
+/** Lets a worker run a finished row again, in the handlers that have missed it. */
 export function returnRowToWorker(
   system: CheckedSystem,
   row: RowSummary,
   entry: HistoryEntry,
-  finished: readonly string[],
+  to: Return,
 ): Promise<RowChange> {
-  return changeRow(system, row, toReturned(row, actOn(system, row, entry), finished))
+  return changeRow(system, row, toReturned(row, actOn(system, row, entry), to))
 }
 
 /** Lists handlers as finished on a worker's row, although they have not run. */

@@ -15,7 +15,8 @@ import { awaitedNote } from './removed-handlers.ts'
  * A current or awaited handler was *skipped* if all of this is true:
  *
  *   1. It had run before the row was finished.
- *   2. That version lacks it, also under another name, and the row does not list it as finished (`accepted`).
+ *   2. That version lacks it, or it has left the event to its rivals. Neither counts if it was only renamed, or if the
+ *      row lists it as finished (`accepted`).
  *   3. The row was neither discarded nor erased.
  *
  * The event is unaccounted if such a handler was rolled back.

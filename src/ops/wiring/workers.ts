@@ -75,9 +75,31 @@ export function skippedAmong(worker: WiredWorker, row: RowSummary, handlers: rea
   if (versions === undefined || row.state !== 'relayed') return []
 
   const type = row.type ?? ''
-  const finished = [...subscribedHandlers(versions, type), ...row.accepted]
+  const ran = subscribedHandlers(versions, type).filter((name) => !hasLeftToRivals(worker, row, name))
+  const finished = [...ran, ...row.accepted]
   const underCurrentName = finished.map((name) => currentName(worker, name))
   const lacking = handlers.filter((name) => !underCurrentName.includes(currentName(worker, name)))
   const renamed = renamedAmong(possibleRenames(worker, type, lacking, finished))
   return lacking.filter((name) => !renamed.includes(name))
+}
+
+/**
+ * Whether a handler has skipped an event that was written after its first run, as when it returns from a rollback. The
+ * row then lists all its rivals of one version as finished. A handler that a repair has named never skips.
+ */
+function hasLeftToRivals(worker: WiredWorker, row: RowSummary, name: string): boolean {
+  const { type = '', created = 0, accepted, returned = [] } = row
+  if (accepted.length === 0 || accepted.includes(name) || returned.includes(name)) return false
+
+  const { handlers } = historyOf(worker).ofType(type)
+  if (!handlers.some((one) => one.name === name && one.from <= created)) return false
+
+  const everTaken = handlers.map((one) => one.name)
+  const rivals = possibleRenames(worker, type, [name], everTaken).map(({ other }) => other)
+  if (!rivals.some((other) => accepted.includes(other))) return false
+
+  return worker.manifests.some((version) => {
+    const own = subscribedHandlers([version], type).filter((other) => rivals.includes(other))
+    return own.length > 0 && own.every((other) => accepted.includes(other))
+  })
 }

@@ -79,7 +79,7 @@ it('a handler does not skip the rest of its own pages because a rival has finish
   await deploy('book-load')
 
   expect(shop.done).toEqual(['book first', 'mail first', 'book-load a', 'book a'])
-  expect(JSON.stringify(await listDeadLetters(shop.system))).toContain('c/book began this event')
+  expect(JSON.stringify(await listDeadLetters(shop.system))).toContain('c/book has finished this event')
 })
 
 it('a parked duplicate is skipped hours after a rename, even if its producer has set a later time', async () => {

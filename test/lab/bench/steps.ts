@@ -75,7 +75,7 @@ export function openSteps({ engine, stub }: Services, tables: { readonly outbox:
       }
       const running = runningVersionOf(options)
       await options.ledger.noteManifest?.({ ...running, queueUrl })
-      const delivery = { record: {}, queueArn: queueArn('queue.fifo'), isMapped: false, isFromTest: true }
+      const delivery = { passed: [], queueArn: queueArn('queue.fifo'), isMapped: false, isFromTest: true }
       const versions = versionsOfQueue({ ledger: options.ledger, registry: { ...options, ...running } }, delivery)
       await versions.list()
       await versions.writing()
