@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { createOutbox, isOutboxError } from 'dynamodb-outbox'
 import { json, type Reply } from './http.ts'
@@ -15,7 +15,7 @@ export type Decision = Parameters<typeof outbox.transact>[0] & { reply: Reply }
  * Commits the reply of `decide` together with its writes and events, and returns the same reply to each retry.
  *
  * `decide` runs again after a failed condition, so it must only read. A refusal is stored too, so throw for a temporary
- * failure. The stored reply does the job of an event's `key`, so the events need none.
+ * failure. The stored reply does the job of an event's `key`, so `decide` need not set one.
  */
 export async function respondOnce({ userId, key, request }: Call, decide: () => Promise<Decision>): Promise<Reply> {
   if (!key || key.length > 255) return json(400, { error: 'Send an Idempotency-Key of 1 to 255 characters' })
@@ -28,11 +28,13 @@ export async function respondOnce({ userId, key, request }: Call, decide: () => 
     if (first?.digest === digest) return first.reply
     if (first) return json(422, { error: 'This Idempotency-Key belongs to another request' })
 
-    const { reply, writes = [], ...rest } = await decide()
+    const { reply, writes = [], events = [], ...rest } = await decide()
+    // In a handler, `transact` needs a key. It can be random here, because the condition below stops a repeat.
+    const keyed = events.map((event) => ({ ...event, key: event.key ?? randomUUID() }))
     const Item = { id, digest, reply, ttl: Math.floor(Date.now() / 1000) + KEEP_SECONDS }
     const Put = { TableName, Item, ConditionExpression: 'attribute_not_exists(id)' }
     try {
-      const { duplicate } = await outbox.transact({ ...rest, writes: [...writes, { Put }] })
+      const { duplicate } = await outbox.transact({ ...rest, writes: [...writes, { Put }], events: keyed })
       if (!duplicate) return reply
     } catch (error) {
       if (!isOutboxError(error, 'CONDITION_FAILED') && !isOutboxError(error, 'EVENT_CONFLICT')) throw error

@@ -30,7 +30,8 @@ export const RETRYABLE = {
    * was already committed, and another key would apply it twice. If an event's `sequence` number is taken, read your
    * data first, because this may be a retry. If only some events of the call are duplicates, use one `transact` for each
    * independent item, and keep the keys. `onExisting: 'commit'` would apply all your writes again. In a handler, a new
-   * event cannot have the key of the handled event: give it a `timer` instead.
+   * event cannot have the key of the handled event: give it a `timer` instead. If the key belongs to a canceled event, use
+   * another key.
    */
   EVENT_CONFLICT: false,
   /**
@@ -48,7 +49,7 @@ export const RETRYABLE = {
   OUTCOME_UNKNOWN: true,
   /**
    * A function was called at the wrong time or with the wrong input. For example, the transaction builder `tx` was used
-   * after `outbox.collect` had finished. Fix the code.
+   * after `outbox.collect` had finished, or a handler has called `transact` without a `key`. Fix the code.
    */
   INVALID_USE: false,
   /** Your handler threw `permanentError`. The event becomes a dead letter without another attempt. */

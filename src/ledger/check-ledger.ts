@@ -22,6 +22,7 @@ const MEMBERS = {
   letters: true,
   pauses: true,
   noteManifest: true,
+  noteDenial: true,
   watchVersions: true,
   swapWorkerName: true,
 } satisfies Record<Exclude<keyof Ledger, 'tableName'>, true>

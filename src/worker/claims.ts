@@ -319,7 +319,6 @@ export function createClaimer(given: ClaimerOptions): Claimer {
         reportUnavailable(table, failure, { handler: name })
         return []
       }
-      // This comes second, because a new role can be denied everything until its policy arrives.
       if (!isNameChecked && !(await takeSourceAsClaimer(table, name))) return []
       isNameChecked = true
 

@@ -21,6 +21,7 @@ import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import { expandSettings, NO_METRICS_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { loadOf } from '../../deployment/verifier-pace.ts'
 import { withoutQualifier } from '../../ops/doctor/check-concurrency.ts'
+import { readLedgerDenials } from '../../ops/doctor/check-denials.ts'
 import { isEnabled } from '../../ops/doctor/check-mappings.ts'
 import { hasRightKeys } from '../../ops/doctor/check-tables.ts'
 import type {
@@ -50,10 +51,11 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
   const deployment = await readResources(system, names)
   const [reservations, verifiers] = await Promise.all([readReservations(deployment), readVerifierFunctions(deployment)])
   const unchecked = [...(deployment.unchecked ?? []), ...verifiers.unchecked]
-  return { ...deployment, reservations, verifierFunctions: verifiers.found, unchecked }
+  const denials = await readLedgerDenials(checkSystem('doctor', system))
+  return { ...deployment, denials, reservations, verifierFunctions: verifiers.found, unchecked }
 }
 
-/** Like {@link readDeployment}, but without the reserved concurrency and the verifier, which cost more requests. */
+/** Like {@link readDeployment}, but without the reserved concurrency, the verifier and the denials, which cost more requests. */
 export async function readResources(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
   const lambda = createLambdaClient(region)

@@ -6,6 +6,7 @@ import type { CommitResult, EnqueuedEvent } from '../../transaction/commit.ts'
 const USE_TIMER =
   'give it a `timer` and a `deliverAt` instead of a `key`, and cancel the old key in the same commit. Code that cancels the event must then cancel both the old key and the timer'
 const DROPPED = `ctx.commit dropped a deliverAt, because the key of its event was used or canceled before. To move or repeat an event, ${USE_TIMER}`
+/** Only a replay gets this far. Any other commit fails with `EVENT_CONFLICT`. */
 const CANCELED =
   'ctx.commit dropped an event, because a scheduled event with its key was canceled before. It is never sent. Unless it repeats the canceled event, give it another `key`'
 const STILL_WAITING = `ctx.commit did not send an event now, because an event with its key is scheduled for later. To move an event, ${USE_TIMER}`

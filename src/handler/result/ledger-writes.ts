@@ -166,13 +166,14 @@ const EMULATOR_HINTS: ReadonlyMap<string, string> = new Map([
   [UNKNOWN_OPERATION, explainUnknownOperation('PartiQL or transactions')],
 ])
 
-/** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
+/** Logs a failed ledger request, increments the `ledgerUnavailable` metric, and notes a denial for `doctor`. */
 export function reportUnavailable(
   { telemetry, logger, ledger }: AttemptDependencies,
   { reason, action, detail }: LedgerUnavailable,
   about: { readonly eventId?: string; readonly handler?: string },
 ): void {
   telemetry.count('ledgerUnavailable')
+  if (action !== undefined) void ledger.noteDenial(action)
   logger.warn('ledger unavailable', {
     ...about,
     table: ledger.tableName,

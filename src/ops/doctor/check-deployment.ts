@@ -4,6 +4,7 @@ import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { checkAlarms } from './check-alarms.ts'
 import { checkConcurrency, checkReservation } from './check-concurrency.ts'
 import { checkConsumerFunction } from './check-consumer-function.ts'
+import { checkDenials } from './check-denials.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
@@ -43,6 +44,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
       ...whereDeployed(consumer, checkReservation(consumer, deployment)),
       ...checkLedgerTable(consumer.ledgerName, consumer.ledger),
     ]),
+    ...checkDenials(deployment),
     ...checkVerifier(deployment),
     ...checkAlarms(deployment),
     ...(deployment.unchecked ?? []).map(uncheckedFinding),

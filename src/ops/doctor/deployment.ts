@@ -32,6 +32,8 @@ export type Deployment = {
   readonly consumers: readonly ConsumerFacts[]
   /** The reserved concurrency of each function, if it has one, or the name of the error if it could not be read. */
   readonly reservations?: readonly { readonly name: string; readonly reserved?: number; readonly error?: string }[]
+  /** The IAM actions that ledgers have lately denied to consumers and workers, and when. */
+  readonly denials?: readonly { readonly ledgerTable: string; readonly action: string; readonly at: number }[]
   readonly alarms: readonly AlarmFacts[]
   /** The SNS topics that the alarms notify. */
   readonly topics?: readonly TopicFacts[]

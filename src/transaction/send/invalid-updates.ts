@@ -16,31 +16,29 @@ const BEFORE_PATH = /,|(?<![#:.])\b(?:SET|REMOVE|ADD|DELETE)\b/i
 const PATH = /^#?\w+(?:\s*\.\s*#?\w+|\s*\[\s*\d+\s*\])*/
 const STEP = /\[\s*(\d+)|#?\w+/g
 
-/** Returns a warning for each such mistake. Other actions than updates are checked only for empty placeholders. */
+/** Returns each such mistake with its fix. Other actions than updates are checked only for empty placeholders. */
 export function describeInvalidUpdate({ Update, Put, Delete, ConditionCheck }: ClientWrite): readonly string[] {
   const action = Update ?? Put ?? Delete ?? ConditionCheck
-  const warnings: string[] = []
-  const warn = (mistake: string, fix: string): void => {
-    warnings.push(
-      `${Update ? 'An Update of' : 'An action on'} the table '${action?.TableName}' ${mistake}. Deployed, DynamoDB rejects the whole transaction, even if the emulator accepts it. ${fix}.`,
-    )
+  const mistakes: string[] = []
+  const add = (mistake: string, fix: string): void => {
+    mistakes.push(`${mistake}. DynamoDB rejects that, although the emulator accepts it. ${fix}.`)
   }
 
   for (const name of PLACEHOLDERS)
-    if (action?.[name] && Object.keys(action[name]).length === 0) warn(`has an empty ${name}`, 'Leave it out')
-  if (!Update) return warnings
+    if (action?.[name] && Object.keys(action[name]).length === 0) add(`has an empty ${name}`, 'Leave it out')
+  if (!Update) return mistakes
 
   const paths = changedPaths(Update)
   for (const [n, path] of paths.entries()) {
     const [attribute = ''] = path.steps
     if (Object.hasOwn(Update.Key ?? {}, attribute))
-      warn(`changes the key attribute '${attribute}'`, 'Remove it from the UpdateExpression')
+      add(`changes the key attribute '${attribute}'`, 'Remove it from the UpdateExpression')
 
     const earlier = paths.slice(0, n).find((other) => overlap(other, path))
     if (earlier !== undefined)
-      warn(`changes the overlapping paths '${earlier.text}' and '${path.text}'`, 'Combine them into one action')
+      add(`changes the overlapping paths '${earlier.text}' and '${path.text}'`, 'Combine them into one action')
   }
-  return warnings
+  return mistakes
 }
 
 function changedPaths({ UpdateExpression, ExpressionAttributeNames: names }: Update): readonly Path[] {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
-import { CreateTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { CreateTableCommand, DeleteItemCommand, ScanCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
@@ -169,6 +169,20 @@ const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 it('`doctor` says that it cannot see a function that does not start, if it finds no problem', async () => {
   await deploy(1)
   expect((await doctor()).out.replaceAll(/\s+/g, ' ')).toMatch(/No problems found.*does not start, read its log/)
+})
+
+it('`doctor` names an action that the ledger has denied to a consumer', async () => {
+  const { consumers } = await deploy(1)
+  const { dynamo: client } = world.system
+  const tableName = consumers[0]?.ledgerTable ?? ''
+  await createLedger({ client, tableName }).noteDenial('dynamodb:BatchGetItem')
+  const { code, out } = await doctor()
+  const { Items = [] } = await client.send(new ScanCommand({ TableName: tableName }))
+  for (const { pk, sk, action } of Items)
+    if (action && pk && sk) await client.send(new DeleteItemCommand({ TableName: tableName, Key: { pk, sk } }))
+
+  expect(code).toBe(EXIT.incomplete)
+  expect(out.replaceAll(/\s+/g, ' ')).toMatch(/✗ ledger table \S+ denied dynamodb:BatchGetItem .* allow dynamodb:BatchGetItem/)
 })
 
 it('`doctor` fails on advisory findings only with --strict', async () => {

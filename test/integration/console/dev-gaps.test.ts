@@ -75,7 +75,31 @@ it('`dev` warns once about each mistake that would only show up in AWS', async (
   ])
 })
 
-it('`dev` warns of a dropped response, of transact in a handler, of an invalid update, and of writes that a key has skipped', async () => {
+it("`dev` refuses an invalid update and a name with `undefined` in the user's app", async () => {
+  const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
+  const [file, app, appLog] = [join(folder, 'loans.mjs'), join(folder, 'app.mjs'), join(folder, 'app.log')]
+  writeFileSync(
+    file,
+    `import { createConsumer, on } from ${source('consumer/index.ts')}
+    export const handler = createConsumer({ name: 'loans', handlers: [on('asked', 'lend', () => {})] })`,
+  )
+  writeFileSync(
+    app,
+    `import { writeFileSync } from 'node:fs'
+    import { createOutbox } from ${source('index.ts')}
+    const Update = { TableName: 'loans', Key: { id: '2' }, UpdateExpression: 'REMOVE a, a' }
+    const calls = [{ writes: [{ Update }] }, { events: [{ source: 'desk', type: 'asked', key: 'a/undefined', data: 1 }] }]
+    const codes = await Promise.all(calls.map((call) => createOutbox().transact(call).then(() => 'written', (error) => error.code)))
+    writeFileSync(${JSON.stringify(appLog)}, codes.join())`,
+  )
+  const options = { files: [file], tables: { loans: ['id'] as const }, port: 0, command: [process.execPath, app] }
+  const dev = await startDev({ ...options, print: () => {}, page: new URL('file:///'), explain: String })
+  onTestFinished(dev.stop)
+  const codes = await waitFor(() => (existsSync(appLog) && readFileSync(appLog, 'utf8')) || undefined)
+  expect(codes).toBe('INVALID_TRANSACTION,INVALID_EVENT')
+})
+
+it('`dev` warns of a dropped response, of transact in a handler, and of writes that a key has skipped', async () => {
   const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
   const file = join(folder, 'loans.mjs')
   const app = join(folder, 'app.mjs')
@@ -86,8 +110,8 @@ it('`dev` warns of a dropped response, of transact in a handler, of an invalid u
     file,
     `import { createConsumer, on } from ${source('consumer/index.ts')}
     ${producer}
-    const Update = { TableName: 'loans', Key: { id: '2' }, UpdateExpression: 'REMOVE a, a' }
-    const handlers = [on('asked', 'lend', async () => { await publish('lent') }), on('lent', 'mail', (_, ctx) => ctx.commit([{ Update }]))]
+    const Update = { TableName: 'loans', Key: { id: '2' }, UpdateExpression: 'REMOVE a' }
+    const handlers = [on('asked', 'lend', async () => { await publish('lent', 'lent') }), on('lent', 'mail', (_, ctx) => ctx.commit([{ Update }]))]
     const consumer = createConsumer({ name: 'loans', handlers })
     export const handler = async (event, context) => { await consumer(event, context) }`,
   )
@@ -117,10 +141,8 @@ it('`dev` warns of a dropped response, of transact in a handler, of an invalid u
   const warned = await waitFor(() => (existsSync(appLog) && readFileSync(appLog, 'utf8')) || undefined)
   expect(gapsIn([printed, warned]).sort()).toEqual([
     expect.stringContaining('A handler of loans calls `transact`'),
-    expect.stringContaining("An Update of the table 'loans' changes the overlapping paths"),
     expect.stringContaining('The function of loans does not return'),
     expect.stringContaining('but different writes'),
-    expect.stringMatching(/^loans\/\w+ writes an event without a `key`/),
     expect.stringContaining("loans/mail commits to the table 'loans'"),
   ])
 })

@@ -94,18 +94,10 @@ describe('when sending a dead letter to the DLQ fails', () => {
   })
 })
 
-it('a message stays in the queue if both the ledger and the DLQ reject its dead letter', async () => {
+it('a message stays in the queue if the ledger rejects its dead letter', async () => {
   const shop = openWiredShop()
-  shop.consumer.always(asks('SendMessage'), refused('AccessDenied'))
   shop.consumer.always(asks('TransactWriteItems'), refused('AccessDeniedException'))
   await shop.order([1])
   await shop.run(DAY)
   expect(shop.queue.depth().invisible).toBe(1)
-})
-
-it('the consumer sends a dead letter to the DLQ even if IAM denies reading the ledger', async () => {
-  const shop = openWiredShop()
-  shop.consumer.always(asks('BatchGetItem'), refused('AccessDeniedException'))
-  await shop.order([1])
-  expect(shop.deadLetters.depth().visible).toBe(1)
 })

@@ -204,17 +204,11 @@ describe('dead letters', () => {
     expect(await kit.list('dead')).toEqual([])
   })
 
-  it.each([
-    ['the ledger table has no GSI', 'the index'],
-    ['IAM denies transactions on the ledger table', 'permission for transactions'],
-  ])('a DLQ redrive works even if %s', async (_label, lacks) => {
+  it('a DLQ redrive works even if the ledger table has no GSI', async () => {
     const fake = createFakeDynamo()
     const { index: _, ...plain } = LEDGER_TABLE
     fake.createTable(createTableInput('old', plain))
     const { kit, pay } = setup({ client: fake.client, tableName: 'old' })
-    const denied = Object.assign(new Error('no'), { name: 'AccessDeniedException' })
-    if (lacks.startsWith('permission'))
-      kit.wire.around = (action, send) => (action === 'TransactWriteItems' ? Promise.reject(denied) : send())
     await kit.send(EVENT)
     await kit.drain()
     pay.mockResolvedValue(undefined)

@@ -56,14 +56,6 @@ describe('when the check for paused handlers fails,', () => {
     expect(shop.runs).toEqual(['pay 1', 'pay 2'])
   })
 
-  it('handlers still run if the cause is a missing IAM permission', async () => {
-    const shop = openWiredShop()
-    shop.fix()
-    shop.consumer.always(PAUSES, DENIED)
-    await shop.order([1])
-    expect(shop.done).toEqual(['pay 1'])
-  })
-
   it('`processOnce` postpones the event without using up an attempt', async () => {
     const shop = openWiredShop()
     const { clock } = shop
@@ -159,15 +151,6 @@ describe('when the check for events erased by `forget` fails,', () => {
     expect(shop.inTables('of Zoë')).toEqual([])
     expect(shop.queue.nextVisibleAt(shop.clock.now())).toBeGreaterThanOrEqual(shop.clock.now() + 590_000)
   })
-
-  it('the handler still runs if the cause is a missing IAM permission', async () => {
-    const shop = await waited()
-    shop.consumer.always(TOMBSTONE, DENIED)
-    await shop.run()
-    expect(shop.runs).toEqual(['pay k'])
-    expect(await shop.listed()).toEqual(['k dead'])
-    expect(shop.inTables('refused')).toEqual([])
-  })
 })
 
 it.each([
@@ -205,22 +188,6 @@ describe('when IAM denies storing a dead letter in the ledger,', () => {
     await shop.run(HOUR)
     expect(shop.runs).toEqual(['pay k'])
     expect(shop.search('secret')).toEqual([])
-  })
-
-  it.each([
-    ['stays in the queue if the check for erased events fails', refused(), 0],
-    ['goes to the DLQ if the check for erased events is denied too', DENIED, 1],
-  ])('the event %s', async (_, fault, copies) => {
-    const shop = openWiredShop()
-    shop.consumer.always(STORE, (...request) => {
-      shop.consumer.once(TOMBSTONE, fault)
-      return DENIED(...request)
-    })
-
-    await shop.order(['k'])
-
-    expect(shop.deadLetters.depth().visible).toBe(copies)
-    expect(shop.queue.depth().invisible).toBe(1 - copies)
   })
 })
 

@@ -118,14 +118,13 @@ describe("a consumer's handler list in the ledger", () => {
       await kit.drain()
       return kit.wire.requests.filter((action) => action === 'UpdateItem').length
     }
+    // The first write is the manifest. The second puts this version into the list of versions.
+    let updates = 0
     kit.wire.around = (action, send) =>
-      action === 'UpdateItem' ? Promise.reject(awsError('InternalServerError')) : send()
-    // The second write puts this version into the list of versions, and is retried after 10 seconds.
+      action === 'UpdateItem' && ++updates === 1 ? Promise.reject(awsError('InternalServerError')) : send()
     expect(await writes(1)).toEqual(2)
     expect(await readManifests(kit.table)).toEqual([])
-    kit.wire.around = (_, send) => send()
-    await kit.clock.advance(10_000)
-    expect([await writes(2), await writes(3)]).toEqual([2, 0])
+    expect([await writes(2), await writes(3)]).toEqual([1, 0])
     await kit.clock.advance(60 * MINUTE)
     expect(await writes(4)).toBe(1)
   })

@@ -57,7 +57,7 @@ const WAYS: Record<string, Write> = {
   transact: (write, _, tableName) =>
     createOutbox({ client: dynamo.client, tableName }).transact({
       writes: [write],
-      events: [{ source: 'shop', type: 'order.counted', data: {} }],
+      events: [{ source: 'shop', type: 'order.counted', key: 'counted', data: {} }],
     }),
   "the handler's own transaction": own,
 }

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { describeState } from '../../../src/console/views/describe-state.ts'
 import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
-import { listDeadLetters, pause, redrive, verify } from '../../../src/ops/index.ts'
+import { listDeadLetters, redrive, verify } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
+import { hideVersions } from '../../support/faults/hidden-versions.ts'
 import { asks, type Match, refused } from '../../support/faults/wire.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
 import { ANN, fail, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
 const READS_LIST = asks('BatchGetItem', '! versions')
 const WRITES_LIST = asks('UpdateItem', '! versions')
-const DENIED = refused('AccessDeniedException')
 
 /** `book` has finished the event `a`, and `mail` is retrying it. As on Lambda, a new version has to wait. */
 async function openShop() {
@@ -36,29 +36,6 @@ it('`show` and the console say which name had finished a skipped event', async (
   expect(JSON.stringify(row && describeState(row))).toContain('without a run, because c/book had finished it')
 })
 
-it.each<[string, Match]>([
-  ['write the list of versions', WRITES_LIST],
-  ['read the list of versions', READS_LIST],
-  ['use UpdateItem', asks('UpdateItem')],
-  ['use BatchGetItem', asks('BatchGetItem', '"pause"')],
-])('a role that may not %s handles events after a rename', async (_, match) => {
-  const { shop } = await openShop()
-  await shop.run(MINUTE)
-  shop.consumer.always(match, DENIED)
-  rename(shop)
-  await shop.order(['b'])
-  await shop.run(MINUTE)
-  expect(shop.done).toEqual(['book a', 'mail a', 'book-load b', 'mail b'])
-})
-
-it('a role that may not write the list still skips what the old name has finished', async () => {
-  const { shop } = await openShop()
-  shop.consumer.always(WRITES_LIST, DENIED)
-  rename(shop)
-  await shop.run(HOUR)
-  expect(shop.done).toEqual(['book a', 'mail a'])
-})
-
 it('a handler does not skip the rest of its own pages because a rival has finished the event', async () => {
   const shop = openWiredShop({ names: ['book', 'mail'], handler: { maxAttempts: 99 }, canExit: true })
   shop.fix()
@@ -73,9 +50,9 @@ it('a handler does not skip the rest of its own pages because a rival has finish
   }
   await shop.write({ key: 'a' })
   await deploy('book-load')
-  const endDenial = shop.consumer.always(READS_LIST, DENIED)
+  const showVersions = hideVersions(shop.consumer)
   await deploy('book')
-  endDenial()
+  showVersions()
   await deploy('book-load')
 
   expect(shop.done).toEqual(['book first', 'mail first', 'book-load a', 'book a'])
@@ -113,30 +90,24 @@ it('`verify` does not report an event that the new name has left to the old one 
   expect(await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true })
 })
 
-it('a role that may not read the list still sees a pause', async () => {
-  const { shop } = await openShop()
-  shop.consumer.always(READS_LIST, DENIED)
-  await pause(shop.system, { ...ANN, name: 'c/mail' })
-  shop.deploy()
-  await shop.run(HOUR)
-  expect(shop.done).toEqual(['book a'])
-})
-
 describe.each<[string, Match]>([
   ['write the list', WRITES_LIST],
   ['read the list', READS_LIST],
   ["read the old name's row", asks('BatchGetItem', '"c/book"')],
 ])('while a new name cannot %s', (_, match) => {
-  it('it runs nothing, and uses up no attempt', async () => {
-    const { shop } = await openShop()
-    const endOutage = shop.consumer.always(match, refused())
-    shop.deploy({ names: ['book-load', 'mail'], handler: { maxAttempts: 1 } })
-    await shop.order(['b'])
-    await shop.run(20 * MINUTE)
-    expect(shop.runs.filter((run) => run.startsWith('book'))).toEqual(['book a'])
+  it.each(['InternalServerError', 'AccessDeniedException'])(
+    'it runs nothing, and uses up no attempt: %s',
+    async (error) => {
+      const { shop } = await openShop()
+      const endOutage = shop.consumer.always(match, refused(error))
+      shop.deploy({ names: ['book-load', 'mail'], handler: { maxAttempts: 1 } })
+      await shop.order(['b'])
+      await shop.run(20 * MINUTE)
+      expect(shop.runs.filter((run) => run.startsWith('book'))).toEqual(['book a'])
 
-    endOutage()
-    await shop.run(HOUR)
-    expect(shop.done.toSorted()).toEqual(['book a', 'book-load b', 'mail a', 'mail b'])
-  })
+      endOutage()
+      await shop.run(HOUR)
+      expect(shop.done.toSorted()).toEqual(['book a', 'book-load b', 'mail a', 'mail b'])
+    },
+  )
 })

@@ -288,6 +288,61 @@ describe('a replayed commit with items, and with an event that no earlier run ha
   })
 })
 
+describe('a replayed commit with items, and with an event without a key,', () => {
+  const TIMER = { ...DEADLINE, type: 'order.unpaid', data: { order: 1, cents: 500 } }
+
+  /** The first run saves a deadline, and sets its timer. The replay saves another item, and `change` fixes its timer. */
+  async function replayWith(change: (deliverAt: number) => object, between: (shop: WiredShop) => unknown = () => {}) {
+    const shop = openShop()
+    const deliverAt = shop.clock.now() + DAY
+    shop.handle = ({ ctx }) => ctx.commit([put('old')], { events: [{ ...TIMER, deliverAt }] })
+    const [id] = await shop.order([1])
+    await between(shop)
+    shop.handle = ({ ctx }) => ctx.commit([put('new')], { events: [{ ...TIMER, deliverAt, ...change(deliverAt) }] })
+    await replayAll(shop)
+    return { shop, id, deliverAt, result: [shop.orders.items().length, await reasons(shop)] }
+  }
+
+  it('saves neither a moved deadline nor its timer, and both with `withEvents`', async () => {
+    const { shop, id, deliverAt, result } = await replayWith((at) => ({ deliverAt: at + DAY }))
+    expect(result).toEqual([1, [REFUSED]])
+
+    await discard(shop.system, { select: { all: true }, ...WHY })
+    await replay(shop.system, { events: [{ id }], handlers: ['c/pay'], withEvents: true, withDiscarded: true, ...ANN })
+    await shop.run(MINUTE)
+    const scheduled = rowsOf(shop, 'order.unpaid').filter((row) => !row['canceled'])
+    expect([shop.orders.items().length, scheduled.map(({ due }) => Number(due?.N))]).toEqual([2, [deliverAt + DAY]])
+  })
+
+  it.each([{ data: { order: 1, cents: 600 } }, { timer: 'other' }, { group: 'g' }, { source: 'other' }])(
+    'is refused if that event differs from the earlier one in %j',
+    async (change) => {
+      expect((await replayWith(() => change)).result).toEqual([1, [REFUSED]])
+    },
+  )
+
+  it.each<[string, (deliverAt: number) => object]>([
+    ['nothing', () => ({})],
+    ['the order of its properties', () => ({ data: { cents: 500, order: 1 } })],
+    ['the form of its time', (at) => ({ deliverAt: new Date(at) })],
+    ['its headers', () => ({ headers: { run: 'second' } })],
+  ])('saves its items if that event differs in %s', async (_, change) => {
+    expect((await replayWith(change)).result).toEqual([2, []])
+  })
+
+  it('saves its items if the same timer was canceled since', async () => {
+    const cancel = (shop: WiredShop) => shop.outbox.transact({ cancels: [DEADLINE] })
+    expect((await replayWith(() => ({}), cancel)).result).toEqual([2, []])
+  })
+
+  it('is refused if the ledger row has no digests, as in earlier releases', async () => {
+    const removeDigests = ({ rows }: WiredShop): void => {
+      for (const { digests: _, ...row } of rows.items()) rows.put(row)
+    }
+    expect((await replayWith(() => ({}), removeDigests)).result).toEqual([1, [REFUSED]])
+  })
+})
+
 describe.each([
   ['a timer', DEADLINE],
   ['a key', { source: 'mail', key: 'unpaid/secret' }],
@@ -408,8 +463,8 @@ describe('the replay of a handler that works in pages', () => {
 describe('a replay that skips events', () => {
   it('rebuilds a read model, and warns of nothing', async () => {
     const shop = openShop({ names: ['pay', 'count'] })
-    shop.handle = ({ handler, event: { key }, ctx }) => {
-      const timer = { timer: `${handler}/${key}`, type: 'order.unpaid', deliverAt: shop.clock.now() + DAY }
+    shop.handle = ({ handler, event: { key, time }, ctx }) => {
+      const timer = { timer: `${handler}/${key}`, type: 'order.unpaid', deliverAt: Date.parse(time) + DAY }
       const events = [RECEIPT, { ...RECEIPT, key: `${handler}/${key}` }, { ...RECEIPT, ...timer }]
       return ctx.commit([put(`${handler}/${key}`)], { events })
     }
@@ -474,19 +529,59 @@ describe('a replay that skips what it cannot check warns once for each process a
 describe('`ctx.commit` of an event without a time, whose key was scheduled before', () => {
   const keyed = { ...RECEIPT, key: 'secret key' }
 
-  it.each([
-    ['canceled', 'It is never sent'],
-    ['scheduled', 'is scheduled for later'],
-  ])('warns if that event is %s', async (state, text) => {
-    const shop = openShop()
-    await shop.outbox.transact({ events: [{ ...keyed, deliverAt: shop.clock.now() + DAY }] })
-    if (state === 'canceled') await shop.outbox.transact({ cancels: [keyed] })
+  async function openScheduled(event: object, options?: Parameters<typeof openShop>[0]) {
+    const shop = openShop(options)
+    await shop.outbox.transact({ events: [{ ...keyed, ...event, deliverAt: shop.clock.now() + DAY }] })
+    return Object.assign(shop, { cancel: () => shop.outbox.transact({ cancels: [keyed] }) })
+  }
+
+  it('warns if that event is still scheduled', async () => {
+    const shop = await openScheduled({})
     shop.handle = markPaid({ events: [keyed] })
     await shop.order([1])
     expect(shop.orders.items()).toHaveLength(1)
     expect(rowsOf(shop, 'receipt.due').filter((row) => row['sent'])).toEqual([])
-    expect(logged(shop, text)).toMatchObject([{ path: 'events[0]', state }])
+    expect(logged(shop, 'is scheduled for later')).toMatchObject([{ path: 'events[0]', state: 'scheduled' }])
     expect(JSON.stringify(shop.logs)).not.toContain('secret')
+  })
+
+  it.each([{}, { group: 'g' }])('fails with EVENT_CONFLICT if that event is canceled: %j', async (group) => {
+    const shop = await openScheduled(group)
+    await shop.cancel()
+    shop.handle = markPaid({ events: [{ ...keyed, ...group }] })
+    await shop.order([1])
+    expect([shop.orders.items(), await reasons(shop)]).toEqual([[], [expect.stringContaining('a canceled event')]])
+    expect(JSON.stringify([shop.logs, await reasons(shop)])).not.toContain('secret')
+  })
+
+  it('fails in the same way in `processOnce`', async () => {
+    const shop = await openScheduled({})
+    await shop.cancel()
+    const { clock, outbox } = shop
+    const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock })
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const options = { consumer: 'c', handler: 'pay', eventId: 'a', clock, outbox, logger }
+    const outcome = await processOnce(ledger, options, (ctx) => ctx.commit([put(1)], { events: [keyed] }))
+    expect([outcome, shop.orders.items()]).toMatchObject([{ status: 'later', error: { code: 'EVENT_CONFLICT' } }, []])
+  })
+
+  it.each([DAY, -DAY])('differs from one with a time (%i ms ahead), which stays canceled', async (ms) => {
+    const shop = await openScheduled({})
+    await shop.cancel()
+    shop.handle = markPaid({ events: [{ ...keyed, deliverAt: shop.clock.now() + ms }] })
+    await shop.order([1])
+    expect([shop.orders.items().length, await reasons(shop)]).toEqual([1, []])
+    expect(rowsOf(shop, 'receipt.due').filter((row) => row['sent'])).toEqual([])
+  })
+
+  it('only warns in a replay, whose event may have been canceled since its first run', async () => {
+    const shop = await openScheduled({}, { handler: { eventsAgain: true } })
+    await shop.order([1])
+    await shop.cancel()
+    shop.handle = markPaid({ events: [keyed] })
+    await replayAll(shop)
+    expect([shop.orders.items().length, await reasons(shop)]).toEqual([1, []])
+    expect(logged(shop, 'It is never sent')).toMatchObject([{ path: 'events[0]', state: 'canceled' }])
   })
 
   it('is silent, and sends it, if the key was canceled before any event had it', async () => {

@@ -117,6 +117,27 @@ describe('retryLater', () => {
     },
   )
 
+  it.each([
+    [undefined, 300],
+    [60, 300],
+    [3600, 3600],
+  ])('pauses new events after a long outage with `seconds: %s` for %i s at most', async (seconds, pauseSeconds) => {
+    const { kit } = setup()
+    const { clock } = kit
+    const logger = { info: () => {}, warn: () => {}, error: () => {} }
+    const options = { consumer: 'c', handler: 'h', clock, logger }
+    const once = (eventId: string, receiveCount: number, run: () => unknown) =>
+      processOnce(kit.newLedger(), { ...options, eventId, receiveCount }, run)
+
+    // Its own delay has grown to an hour and a half.
+    const waited = await once('old', 400, () => Promise.reject(retryLater({ seconds, all: true })))
+    expect('due' in waited && waited.due).toBeGreaterThan(START + HOUR)
+    await clock.advance(pauseSeconds * 1000 - 1)
+    expect(await once('new', 1, () => 1)).toMatchObject({ status: 'later' })
+    await clock.advance(1)
+    expect(await once('new', 2, () => 1)).toMatchObject({ status: 'handled' })
+  })
+
   it('pauses the handler for all events and processes when `all: true` is set', async () => {
     const { kit } = setup()
     const { clock, logger } = kit.options

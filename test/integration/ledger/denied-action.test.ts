@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { processOnce } from '../../../src/consumer/index.ts'
+import { checkDenials, readLedgerDenials } from '../../../src/ops/doctor/check-denials.ts'
+import type { Deployment } from '../../../src/ops/doctor/deployment.ts'
+import { checkSystem, type OutboxSystem } from '../../../src/ops/system.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
-import { asks, type WireFault } from '../../support/faults/wire.ts'
+import { asks, refused, type WireFault } from '../../support/faults/wire.ts'
 import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
@@ -57,4 +61,50 @@ it("names the action, and nothing else of the message, if a duplicate's row may 
   await processOnce(ledger, { ...EVENT, logger, clock }, () => {})
   expect(world.logs).toEqual([naming('dynamodb:BatchGetItem')])
   expect(JSON.stringify(world.logs)).not.toContain('secret')
+})
+
+describe('`doctor`', () => {
+  async function findings(given: OutboxSystem) {
+    const system = checkSystem('doctor', given)
+    const deployment = { now: system.clock.now(), denials: await readLedgerDenials(system) }
+    return checkDenials(deployment as Deployment).map(({ severity, wrong }) => `${severity}: ${wrong.split(' ')[1]}`)
+  }
+
+  it.each([
+    ['BatchGetItem', 'dynamodb:BatchGetItem'],
+    ['UpdateItem', 'dynamodb:UpdateItem'],
+    ['TransactWriteItems', 'dynamodb:UpdateItem'],
+    ['BatchExecuteStatement', 'dynamodb:PartiQLInsert'],
+  ])('names the action while %s is denied to a consumer, and not for long after that', async (request, action) => {
+    const shop = openWiredShop()
+    const allow = shop.consumer.always(asks(request), requestDenied(action))
+    await shop.order([1])
+    await shop.run(HOUR)
+    expect(shop.logs).toContainEqual(naming(action))
+    expect(await findings(shop.direct)).toEqual([`error: ${action}`])
+    expect(shop.consumer.requests.filter(asks('', '"denials"')).length).toBeLessThanOrEqual(13)
+    expect(shop.inTables('secret-role')).toEqual([])
+
+    allow()
+    await shop.run(11 * MINUTE)
+    expect(await findings(shop.direct)).toEqual([`warning: ${action}`])
+    await shop.run(HOUR)
+    expect(await findings(shop.direct)).toEqual([])
+  })
+
+  it('names the action that keeps a worker from starting', async () => {
+    const world = openWiredWorkers()
+    world.wire.always(asks('UpdateItem'), requestDenied('dynamodb:UpdateItem'))
+    const worker = world.start([world.handler('pay')])
+    await world.pass(MINUTE)
+    await worker.stop()
+    expect(await findings(world.system)).toEqual(['error: dynamodb:UpdateItem'])
+  })
+
+  it('does not take another failure for a denial', async () => {
+    const shop = openWiredShop()
+    shop.consumer.always(asks('BatchGetItem'), refused())
+    await shop.order([1])
+    expect(await findings(shop.direct)).toEqual([])
+  })
 })

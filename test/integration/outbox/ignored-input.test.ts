@@ -65,19 +65,23 @@ describe('an event whose key belongs to a canceled event', () => {
     return opened
   }
 
-  it.each([true, false])('gets a warning if the rest of the call is committed. Scheduled: %s', async (isScheduled) => {
+  it('is a conflict without `deliverAt`, if the rest of the call would be committed', async () => {
+    const { shop, outbox } = await cancel()
+    const before = shop.outboxRows.items()
+    const conflict = { code: 'EVENT_CONFLICT', message: expect.stringMatching(/events\[1\] belongs to a canceled/) }
+    await expect(outbox.transact({ events: [other, keyed], onExisting: 'commit' })).rejects.toMatchObject(conflict)
+    const collecting = outbox.collect((tx) => tx.enqueue(other, keyed), { onExisting: 'commit' })
+    await expect(collecting).rejects.toMatchObject(conflict)
+    expect(shop.outboxRows.items()).toEqual(before)
+  })
+
+  it('gets a warning with `deliverAt`, if the rest of the call is committed', async () => {
     const { shop, outbox, warn } = await cancel()
-    const again = isScheduled ? { ...keyed, deliverAt: shop.clock.now() + 2 * DAY } : keyed
+    const again = { ...keyed, deliverAt: shop.clock.now() + 2 * DAY }
     const result = await outbox.transact({ events: [other, again], onExisting: 'commit' })
     expect(result).toMatchObject({ duplicate: false, events: [{ inserted: true }, { state: 'canceled' }] })
     expect(warn.mock.calls).toEqual([[expect.stringContaining('transact dropped an event'), { path: 'events[1]' }]])
     expect(JSON.stringify(warn.mock.calls)).not.toContain('secret')
-  })
-
-  it('gets that warning from `collect` too', async () => {
-    const { outbox, warn } = await cancel()
-    await outbox.collect((tx) => tx.enqueue(keyed, other), { onExisting: 'commit' })
-    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('dropped an event'), { path: 'events[0]' })
   })
 
   it('gets none if the whole call is a duplicate', async () => {
@@ -95,8 +99,9 @@ describe('an event whose key belongs to a canceled event', () => {
   })
 
   it('does not fail the committed call if the logger throws', async () => {
-    const { outbox } = await cancel({ warn: () => JSON.parse('not JSON') } as never)
-    expect(await outbox.transact({ events: [other, keyed], onExisting: 'commit' })).toMatchObject({ duplicate: false })
+    const { shop, outbox } = await cancel({ warn: () => JSON.parse('not JSON') } as never)
+    const events = [other, { ...keyed, deliverAt: shop.clock.now() + DAY }]
+    expect(await outbox.transact({ events, onExisting: 'commit' })).toMatchObject({ duplicate: false })
   })
 })
 

@@ -199,6 +199,11 @@ it('the recipe for an API repeats a reply, with the table that the page describe
   const [stored] = await read('answers')
   expect(text).toContain('A reply is kept for seven days')
   expect(Math.round((stored?.['ttl'] * 1000 - Date.now()) / DAY)).toBe(7)
+
+  const call = { userId: 'u', key: 'of a handler', request: [] }
+  const reorder = on('order.due', 'reorder', () => respondOnce(call, decide), { emits: ['order.placed'] })
+  for (const _ of ['first attempt', 'retry']) await aws.runHandler(reorder, { data: {} })
+  expect(await aws.events()).toHaveLength(2)
 })
 
 describe('the sharded counter recipe', () => {

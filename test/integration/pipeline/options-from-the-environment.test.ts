@@ -121,11 +121,11 @@ it('consumers, workers and relays warn about a type or source that looks like a 
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const warn = vi.fn()
   const logger = { info: () => {}, warn, error: () => {} }
-  createConsumer({ name: 'shop', handlers: [on(['a.*', 'a'], 'ship', () => {})], ignore: ['b.#'], logger })
+  createConsumer({ name: 'shop', handlers: [on(['a.>', 'a'], 'ship', () => {})], ignore: ['b.#'], logger })
   await runWorker({
     name: 'shop',
     source: 'c*',
-    handlers: [on('d.*', 'ship', () => {})],
+    handlers: [on('d.>', 'ship', () => {})],
     logger,
     signal: AbortSignal.abort(),
   })
@@ -134,7 +134,7 @@ it('consumers, workers and relays warn about a type or source that looks like a 
   const logged = warn.mock.calls.flatMap(([message, { pattern }]) =>
     message.includes('compared literally') ? [pattern] : [],
   )
-  expect([...new Set(logged)].join()).toBe('"a.*","b.#","c*","d.*","e*","f*","g.*"')
+  expect([...new Set(logged)].join()).toBe('"a.>","b.#","c*","d.>","e*","f*","g.*"')
 })
 
 it('the error for a missing variable says when the CDK constructs set it', async () => {

@@ -45,7 +45,7 @@ it.each<[string, string, object?]>([
   ['ADD tags :tags DELETE tags :tags', "paths 'tags' and 'tags'"],
   ['SET a = :n', 'empty ExpressionAttributeNames', { ExpressionAttributeNames: {} }],
   ['REMOVE a', 'empty ExpressionAttributeValues', { ExpressionAttributeValues: {} }],
-])('%j, which UpdateItem rejects, gets a warning of the %s', async (expression, mistake, more = {}) => {
+])('%j, which UpdateItem rejects, is refused for the %s', async (expression, mistake, more = {}) => {
   const write = update(expression, more)
   expect(await updateItem(write)).toBe('ValidationException')
   expect(describeInvalidUpdate(write)).toEqual([expect.stringContaining(mistake)])
@@ -59,17 +59,17 @@ it.each([
   'SET l[0].x = :n REMOVE l[1], l[10]',
   'SET l = list_append(if_not_exists(l, :list), l), a = if_not_exists(b, pk)',
   'SET #set = :add, asset = :n, set_a = :n ADD a :add',
-])('%j, which UpdateItem accepts, gets no warning', async (expression) => {
+])('%j, which UpdateItem accepts, is not refused', async (expression) => {
   expect(await updateItem(update(expression))).toBe('accepted')
   expect(describeInvalidUpdate(update(expression))).toEqual([])
 })
 
-it.each(['Put', 'Delete', 'ConditionCheck'])('a %s with empty placeholders gets a warning too', (action) => {
+it.each(['Put', 'Delete', 'ConditionCheck'])('a %s with empty placeholders is refused too', (action) => {
   const write = { [action]: { TableName: 'shop', ExpressionAttributeNames: {} } }
   expect(describeInvalidUpdate(write)).toEqual([expect.stringContaining('empty ExpressionAttributeNames')])
 })
 
-it("ElectroDB's writes get no warning", () => {
+it("ElectroDB's writes are not refused", () => {
   const orders = new Entity(
     {
       model: { entity: 'order', service: 'shop', version: '1' },
@@ -102,31 +102,25 @@ it.each<[string, (write: ReturnType<typeof update>) => Promise<unknown>]>([
   [
     'processOnce',
     (write) =>
-      processOnce(ledger, { consumer: 'a', handler: 'b', eventId: aws.clock.id() }, (ctx) => ctx.commit([write])),
+      processOnce(ledger, { consumer: 'a', handler: 'b', eventId: aws.clock.id() }, (ctx) => ctx.commit([write])).then(
+        (outcome) => 'error' in outcome && Promise.reject(outcome.error),
+      ),
   ],
-])('%s warns once, and still commits', async (name, commit) => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
-  const write = update(`SET ${name}1 = :n, ${name}1 = :n`)
-  await commit(write)
-  await commit(write)
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/^An Update of the table 'shop' .* Deployed, /)]])
+])('%s rejects it, as DynamoDB does, and writes nothing', async (name, commit) => {
+  vi.spyOn(console, 'warn').mockReturnValue()
+  await commit(update(`SET ${name}1 = :n`))
+  await expect(commit(update(`SET ${name}1 = :add, ${name}1 = :add`))).rejects.toMatchObject({
+    code: 'INVALID_TRANSACTION',
+    details: { path: 'writes[0]' },
+    message: expect.stringContaining('overlapping paths'),
+  })
   const { Item } = await documentClient.send(new GetCommand({ TableName: 'shop', Key }))
   expect(Item).toHaveProperty(`${name}1`, 1)
 })
 
 it('an update is not checked outside the test kit and `dev`', async () => {
-  const warn = vi.spyOn(console, 'warn')
-  vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches.2'), undefined)
-  await outbox.transact({ writes: [update('REMOVE b, b')] })
-  expect(warn).not.toHaveBeenCalled()
-})
-
-it('a new test kit warns of the same mistake again', async () => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
-  await outbox.transact({ writes: [update('REMOVE c, c')] })
-  await using _next = await startLocalAws()
-  await outbox.transact({ writes: [update('REMOVE c, c')] })
-  expect(warn).toHaveBeenCalledTimes(2)
+  vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches.3'), undefined)
+  expect(await outbox.transact({ writes: [update('REMOVE b, b')] })).toMatchObject({ duplicate: false })
 })
 
 it.each([

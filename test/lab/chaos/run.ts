@@ -93,7 +93,6 @@ async function main(): Promise<void> {
     paused: noted('paused'),
     retried: noted('retried'),
     metRival: noted('rival'),
-    unprotected: noted('unprotected'),
     verified: iterations.reduce((sum, { verified }) => sum + verified, 0),
     lost: broken('lost'),
     doubled: broken('doubled'),

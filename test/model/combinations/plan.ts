@@ -122,10 +122,6 @@ function stepsWith(has: Features): fc.Arbitrary<Step[]> {
   return fc.tuple(burst, act(3, 6), fc.array(act(0, 1), { maxLength: 3 }), wait).map((acts) => acts.flat(3))
 }
 
-/** If the ledger denies a write, a dead letter is only in the DLQ, and expires there after 14 days. */
-const withoutDenials = (faults: readonly Fault[]): Fault[] =>
-  faults.map((fault) => (fault.kind === 'denied' ? { ...fault, kind: 'throttled' } : fault))
-
 function plansWith(has: Features): fc.Arbitrary<Plan> {
   const retries = (...attempts: number[]): fc.Arbitrary<Retries> =>
     fc.record({
@@ -142,7 +138,7 @@ function plansWith(has: Features): fc.Arbitrary<Plan> {
     holds: fc.boolean(),
     hasSide: rarely,
     retries: fc.record({ ...ofTypes, side: any }),
-    faults: has.faults ? faultsOf({ consumer: requests }, [3, 40]).map(withoutDenials) : oneOf([]),
+    faults: has.faults ? faultsOf({ consumer: requests }, [3, 40]) : oneOf([]),
     steps: stepsWith(has),
   })
 }

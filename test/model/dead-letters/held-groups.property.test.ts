@@ -50,14 +50,13 @@ const step = fc.tuple(fc.oneof({ weight: 2, arbitrary: write }, command), fc.con
 const OPERATIONS = ['TransactWriteItems', 'BatchGetItem', 'any']
 const plans = fc.record({
   seed: fc.nat(),
-  // A role that may not store a dead letter sends it only to the DLQ, where it holds nothing.
   faults: faultsOf(
     {
       consumer: [...OPERATIONS, 'BatchExecuteStatement', 'SendMessage'],
       operator: [...OPERATIONS, 'SendMessageBatch'],
     },
     [1, 4, 12, 70],
-  ).map((faults) => faults.filter(({ kind }) => kind !== 'denied')),
+  ),
   batch: fc.constantFrom(1, 3, 10),
   steps: fc.array(step, { minLength: 4, maxLength: 20, size: 'max' }),
 })

@@ -3,7 +3,7 @@ import { redrive, resume } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { holds } from '../simulator/holds.ts'
 import { RUNNERS } from '../simulator/site.ts'
-import { hasOnlyCopies, repeatForgets, startActs } from './operator.ts'
+import { repeatForgets, startActs } from './operator.ts'
 import { type Plan, plansFor } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
@@ -41,7 +41,7 @@ async function play(plan: Plan): Promise<World> {
     },
     () => world.operate((system) => resume(system, { name: 'c/strict' })),
     () => settle(world),
-    () => world.restart(hasOnlyCopies(world) ? 0 : plan.daysUntilRedrive * DAY),
+    () => world.restart(plan.daysUntilRedrive * DAY),
     () => checkListing(world, unfinishedActs() === 0),
     () => repeatForgets(world),
     () => world.operate((system) => redrive(system, { outOfOrder: true, select: { all: true }, by: 'me' })),

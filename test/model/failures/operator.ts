@@ -7,10 +7,6 @@ import type { World, Written } from './world.ts'
 const PAUSE_MS = 60_000
 const by = 'me'
 
-/** A consumer that is denied the ledger's transaction sends only the copy, and warns. That copy must not be deleted. */
-export const hasOnlyCopies = ({ logs }: World): boolean =>
-  logs.some((line) => line.includes('only in the dead-letter queue'))
-
 type Command = (world: World, system: OutboxSystem, event: Written) => unknown
 
 const COMMANDS: Readonly<Record<Act, Command>> = {
@@ -24,7 +20,7 @@ const COMMANDS: Readonly<Record<Act, Command>> = {
       deadLetters.delete(handle)
     }
   },
-  'purge dead letters': (world) => hasOnlyCopies(world) || world.deadLetters.purge(),
+  'purge dead letters': (world) => world.deadLetters.purge(),
   'deliver again': ({ sqs, queue, scheduler, plan }, _, { id, names, group, secret }) =>
     plan.runner !== 'worker' &&
     sqs.put(queue.name, {

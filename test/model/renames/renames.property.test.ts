@@ -17,8 +17,6 @@ const versionOf = (name: Name): readonly string[] => [`${name}:book`, 'mail']
 const OPERATIONS = {
   consumer: ['BatchExecuteStatement', 'TransactWriteItems', 'BatchGetItem', 'UpdateItem', 'UpdateItem', 'any'],
 }
-/** A role that may not read or write the list of versions runs unprotected, so no request is denied here. */
-const isNotDenied = ({ kind }: { readonly kind: string }): boolean => kind !== 'denied' && kind !== 'retried'
 
 const name = fc.constantFrom(...NAMES)
 const step = fc.record({
@@ -33,8 +31,8 @@ const step = fc.record({
 const plan = fc.record({
   faultPlan: fc.record<FaultPlan>({
     seed: fc.nat(),
-    faults: faultsOf(OPERATIONS, [1, 4, 12, 70]).map((faults) => faults.filter(isNotDenied)),
-    outages: outagesOf('dynamo').map((outages) => outages.filter(isNotDenied)),
+    faults: faultsOf(OPERATIONS, [1, 4, 12, 70]),
+    outages: outagesOf('dynamo'),
   }),
   steps: fc.array(step, { minLength: 2, maxLength: 7 }),
   /** What the handlers do in each successive run. Once the list is used up, they commit. */

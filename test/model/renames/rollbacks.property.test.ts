@@ -18,8 +18,6 @@ const OPERATIONS = {
   consumer: ['BatchExecuteStatement', 'TransactWriteItems', 'BatchGetItem', 'UpdateItem', 'UpdateItem', 'any'],
   operator: ['UpdateItem', 'any'],
 }
-/** A role that may not store its handlers leaves nothing to compare, so no request is denied here. */
-const isNotDenied = ({ kind }: { readonly kind: string }): boolean => kind !== 'denied' && kind !== 'retried'
 
 const ANN = { by: 'ann', reason: 'rolled back' }
 const CHECK = { afterSeconds: 0, onEstimate: () => true }
@@ -40,8 +38,8 @@ const step = fc.record({
 const plan = fc.record({
   faultPlan: fc.record<FaultPlan>({
     seed: fc.nat(),
-    faults: faultsOf(OPERATIONS, [1, 4, 12, 70]).map((faults) => faults.filter(isNotDenied)),
-    outages: outagesOf('dynamo').map((outages) => outages.filter(isNotDenied)),
+    faults: faultsOf(OPERATIONS, [1, 4, 12, 70]),
+    outages: outagesOf('dynamo'),
   }),
   steps: fc.array(step, { minLength: 2, maxLength: 6 }),
   /** What the handlers do in each successive run. Once the list is used up, they commit. */

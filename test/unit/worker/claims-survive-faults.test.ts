@@ -93,21 +93,23 @@ describe('a custom polling loop with createClaimer', () => {
     expect(kit.counts.get(metric)).toEqual(1)
   })
 
-  it('claims an event with a legacy id even if IAM denies reading the ledger', async () => {
+  it('claims an event with a legacy id only once it may read the row of that id', async () => {
     const kit = openLoop()
     await kit.write({ key: 'a', data: 'a' })
     const id = hashedId('shop', 'a')
     const body = JSON.stringify({ ...JSON.parse(kit.row('a')?.['body']?.S ?? ''), id, life: String(kit.clock.now()) })
     kit.rows.put({ ...kit.row('a'), id: { S: id }, body: { S: body } })
-    kit.wire.always(asks('BatchGetItem', 'export/write'), refused('AccessDeniedException'))
+    const allow = kit.wire.always(asks('BatchGetItem', id, 'export/write'), refused('AccessDeniedException'))
+    expect(await kit.claim()).toEqual([])
+    allow()
     expect((await kit.claimOne()).event).toMatchObject({ id, life: expect.any(Number) })
   })
 
   it.each([
-    ['does not claim a redriven event that `forget` has erased', undefined, 0],
-    ['claims a redriven event if IAM denies the check for erased events', 'AccessDeniedException', 1],
-    ['does not claim a redriven event if the check for erased events gets a server error', 'InternalServerError', 0],
-  ])('%s', async (_, error, length) => {
+    ['does not claim a redriven event that `forget` has erased', undefined],
+    ['does not claim a redriven event if IAM denies the check for erased events', 'AccessDeniedException'],
+    ['does not claim a redriven event if the check for erased events gets a server error', 'InternalServerError'],
+  ])('%s', async (_, error) => {
     const kit = openLoop({ maxAttempts: 1 })
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -117,7 +119,7 @@ describe('a custom polling loop with createClaimer', () => {
     const ledger = { client: kit.system.dynamo, tableName: kit.ledger.tableName, clock: kit.clock }
     await writeTombstone(ledger, one.event.id, kit.clock.now(), true)
     if (error !== undefined) kit.wire.always(asks('BatchGetItem', '! forgotten'), refused(error))
-    expect(await kit.claim()).toHaveLength(length)
+    expect(await kit.claim()).toEqual([])
     expect(kit.isDead('a')).toBe(error === undefined)
   })
 
@@ -253,22 +255,17 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })
 
-  it('stores a failure reason even if IAM denies the check for erased events', async () => {
-    const kit = openLoop()
-    await kit.write(inGroup('a'))
-    kit.wire.always(asks('BatchGetItem', '! forgotten'), refused('AccessDeniedException'))
-    expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(true)
-    expect(withoutManifests(kit.entries.items())).toMatchObject([{ failure: { S: 'no stock' }, attempts: { N: '1' } }])
-  })
-
-  it('stores no failure reason if the check for erased events gets a server error', async () => {
-    const kit = openLoop()
-    await kit.write(inGroup('a'))
-    kit.wire.always(asks('BatchGetItem', '! forgotten'), refused())
-    expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(false)
-    expect(kit.stored()).not.toContain('no stock')
-    expect(await kit.claimOne()).toMatchObject({ attempt: 1 })
-  })
+  it.each(['InternalServerError', 'AccessDeniedException'])(
+    'stores no failure reason if the check for erased events gets %s',
+    async (error) => {
+      const kit = openLoop()
+      await kit.write(inGroup('a'))
+      kit.wire.always(asks('BatchGetItem', '! forgotten'), refused(error))
+      expect(await kit.answered((await kit.claimOne()).fail('no stock'))).toBe(false)
+      expect(kit.stored()).not.toContain('no stock')
+      expect(await kit.claimOne()).toMatchObject({ attempt: 1 })
+    },
+  )
 
   it('blocks an event and its group for the configured backoff after `fail`', async () => {
     const kit = openLoop({ backoff: { firstSeconds: 20 } })

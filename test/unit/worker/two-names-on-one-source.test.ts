@@ -131,13 +131,19 @@ it.each(['', 'mail/send', 7])('`formerName` cannot be %j', async (formerName) =>
   expect(refusal).toMatchObject({ code: 'INVALID_SETTING', details: { path: 'formerName' } })
 })
 
-it('a worker whose role may not store its name says so, and handles events', async () => {
+it('a worker whose role may not store its name says so, and waits until it may', async () => {
   const kit = openWiredWorkers()
   await kit.write({ data: 1 })
-  kit.wire.always(storesName, refused('AccessDeniedException'))
-  expect(await tryToStart(kit, {})).toBeUndefined()
+  const allow = kit.wire.always(storesName, refused('AccessDeniedException'))
+  const worker = kit.start([kit.handler('send')])
+  await kit.pass(MINUTE)
+  expect(kit.runs).toEqual([])
+  expect(kit.logs).toContainEqual(expect.objectContaining({ reason: 'AccessDeniedException' }))
+
+  allow()
+  await kit.drain()
+  await worker.stop()
   expect(kit.runs).toEqual(['send 1'])
-  expect(kit.logs.map(({ message }) => message)).toContainEqual(expect.stringContaining('dynamodb:UpdateItem'))
 })
 
 describe('a claimer', () => {
@@ -233,11 +239,11 @@ describe('a claimer', () => {
     expect(kit.wire.requests.filter(storesName)).toHaveLength(2)
   })
 
-  it('whose role may not store its name says so, and claims events', async () => {
+  it('whose role may not store its name says so, and claims nothing', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     kit.wire.always(storesName, refused('AccessDeniedException'))
-    expect(await claimOnce(kit, 'export', 'csv')).toHaveLength(1)
-    expect(kit.logs.map(({ message }) => message)).toContainEqual(expect.stringContaining('dynamodb:UpdateItem'))
+    expect(await claimOnce(kit, 'export', 'csv')).toEqual([])
+    expect(kit.logs).toContainEqual(expect.objectContaining({ reason: 'AccessDeniedException' }))
   })
 })

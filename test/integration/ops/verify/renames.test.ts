@@ -6,7 +6,8 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { stillLost } from '../../../../src/ops/verify/accept.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
-import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
+import { hideVersions } from '../../../support/faults/hidden-versions.ts'
+import { asks, followedBy } from '../../../support/faults/wire.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true, ...ANN }
@@ -64,7 +65,7 @@ it('`verify` advises against a repair if an event failed under one name, and was
   await shop.order([1])
   shop.fix()
   // This process cannot see the old name, as in an earlier release.
-  shop.consumer.always(asks('BatchGetItem', '! versions'), refused('AccessDeniedException'))
+  hideVersions(shop.consumer)
   shop.deploy({ names: ['pay'] })
   await shop.run(HOUR)
   expect(shop.done).toEqual(['pay 1'])

@@ -126,10 +126,6 @@ describe('The audit of a correct chaos run', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
   it.each<[title: string, changes: Partial<Observations>]>([
     ['if all went well', {}],
-    [
-      'if a process that could not know of a rename repeats an event',
-      { ...underBothNames, ...withLines({ kind: 'unprotected', id: load.id, handler: 'plain/book' }) },
-    ],
     ['if a producer got OUTCOME_UNKNOWN for its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
     ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
     ['if a handler repeats an external side effect', withLines(outside(pair, 'main/notify'))],
@@ -140,13 +136,6 @@ describe('The audit of a correct chaos run', () => {
     [
       'if a redriven dead letter of a handler that continues is handled out of order',
       { effects: changed(effects, follow, { late: true }), entries: changed(entries, follow, { round: 1 }) },
-    ],
-    [
-      'if a dead letter that the role could not store is handled out of order',
-      {
-        entries: changed(entries, pair, { round: 1 }),
-        journal: [...passed.journal, { kind: 'store denied', id: pair.id, handler: 'main/notify' }],
-      },
     ],
     [
       'if a discarded event was never handled',

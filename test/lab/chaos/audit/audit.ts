@@ -81,8 +81,6 @@ function indexObservations(observations: Observations) {
     outsideOf: byName(linesOf('effect')),
     failures: Map.groupBy(linesOf('failure'), nameOf),
     wornOut: byName(linesOf('worn out')),
-    unprotected: byName(linesOf('unprotected')),
-    storeDenied: byName(linesOf('store denied')),
     unstored: Map.groupBy(linesOf('unstored'), nameOf),
     deaths: Map.groupBy(interrupted, (id) => id),
   }
@@ -158,7 +156,7 @@ function auditTimers({ rows, entries }: Index, report: Report): void {
 
 /** Each event has its effects: once if it was committed, at least once outside of AWS. No other event has any. */
 function auditEffects(index: Index, report: Report): void {
-  const { rows, rowOf, effects, effectOf, outsideOf, givenUp, unprotected } = index
+  const { rows, rowOf, effects, effectOf, outsideOf, givenUp } = index
   for (const { id, type, state } of rows) {
     // An event that was not sent counts as stuck, so it does not also count as lost.
     if (state !== 'relayed' || givenUp.has(id)) continue
@@ -171,8 +169,7 @@ function auditEffects(index: Index, report: Report): void {
     if (row === undefined) report('doubled', `${handler} has handled it, and it is not stored`, { id })
     else if (!TYPES[row.type]?.handlers.some((name) => name === handler))
       report('doubled', `${handler} has handled a ${row.type}`, { id })
-    else if (times > (unprotected.has(nameOf({ handler, id })) ? VERSIONS.length : 1) || times < 1)
-      report('doubled', `${handler} has handled it ${times} times`, { id })
+    else if (times !== 1) report('doubled', `${handler} has handled it ${times} times`, { id })
   }
   for (const { id, handler } of [...effects, ...outsideOf.values()])
     if (isDeclined(handler, id)) report('doubled', `${handler} has run, although \`when\` is false`, { id })
@@ -208,15 +205,14 @@ function auditFollowUps({ rows, rowsFrom, effectOf }: Index, report: Report): vo
 }
 
 /** Each handler gets the events of a group in order. Only a dead letter may be overtaken, unless it holds. */
-function auditOrder({ rowOf, entryOf, effects, outside, storeDenied, givenUp }: Index, report: Report): void {
+function auditOrder({ rowOf, entryOf, effects, outside, givenUp }: Index, report: Report): void {
   /** Its row was dead, or it was redriven for this handler. */
   const wasDead = (handled: Handled): boolean => {
     if (handled.handler === HOLDING) return false
     const row = rowOf.get(handled.id)
     if (row === undefined || row.redrives > 0 || row.failure !== undefined) return true
-    // The default hold gives way if it may not be stored. A frozen process can still act on an event that was given up.
-    const mayBePassed = storeDenied.has(nameOf(handled)) || givenUp.has(handled.id)
-    if (handled.handler === HOLDING_BY_DEFAULT && !mayBePassed) return false
+    // A frozen process can still act on an event that was given up.
+    if (handled.handler === HOLDING_BY_DEFAULT && !givenUp.has(handled.id)) return false
     return (entryOf.get(nameOf(handled))?.round ?? 0) > 0
   }
   for (const effect of effects)

@@ -18,8 +18,6 @@ export type JournalLine =
   | { readonly kind: 'worn out'; readonly id: string; readonly handler: string }
   /** A handler has skipped an event, or made it a dead letter, because its other name had begun it. */
   | { readonly kind: 'rival'; readonly id: string; readonly handler: string }
-  /** A renamed handler has started in a process that may not have known its other name. */
-  | { readonly kind: 'unprotected'; readonly id: string; readonly handler: string }
   /** A handler did something outside of AWS. An event of a group also has its place. */
   | {
       readonly kind: 'effect'
@@ -53,8 +51,6 @@ export type JournalLine =
   | { readonly kind: 'retried' }
   /** An event was put behind a dead letter of its group. */
   | { readonly kind: 'parked'; readonly id: string }
-  /** The role of a consumer was not allowed to store a dead letter in the ledger. */
-  | { readonly kind: 'store denied'; readonly id: string; readonly handler: string }
   /** An invocation is about to claim the event at the head of a hold. Its batch need not have that event. */
   | { readonly kind: 'head'; readonly id: string; readonly invocation: string }
   /** A consumer died, or was frozen until its time was over, while it had messages of these events. */

@@ -1,4 +1,3 @@
-import { errorName } from '../../../../src/base/errors.ts'
 import {
   createConsumer,
   createLedger,
@@ -33,7 +32,7 @@ import {
 } from '../plan.ts'
 import type { ProcessContext } from './process-context.ts'
 import { createRetryingRelay } from './retries.ts'
-import { noteIfUnprotected, notingRivals } from './rivals.ts'
+import { notingRivals } from './rivals.ts'
 import { notingUnstored } from './unstored.ts'
 import { wearingOut } from './worn.ts'
 
@@ -85,7 +84,7 @@ export function functionOf(processContext: ProcessContext): AnyFunction | undefi
   }
 }
 
-/** Notes which events are parked, which of them an invocation runs, and which dead letters could not be stored. */
+/** Notes which events are parked, and which of them an invocation runs. */
 function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () => string): Ledger {
   const { letters } = ledger
   if (letters === undefined) throw new Error('the ledger stores no letters')
@@ -101,12 +100,6 @@ function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () =>
     },
     letters: {
       ...letters,
-      store: (exhausted, letter) =>
-        letters.store(exhausted, letter).catch((error: unknown) => {
-          if (errorName(error) === 'AccessDeniedException')
-            note({ kind: 'store denied', id: exhausted.id, handler: exhausted.name })
-          throw error
-        }),
       park: async (messages, reader) => {
         const parking = await letters.park(messages, reader)
         const settled = parking.status === 'held' ? parking.settled : []
@@ -153,7 +146,6 @@ async function run(processContext: ProcessContext, call: Call): Promise<void> {
   // This is not noted as a failure, so the audit finds it if it uses up an attempt.
   if (handlerFault?.kind === 'waits' && !processContext.isFixed() && processContext.trueClock.random() < 0.7)
     throw retryLater({ seconds: 5, all: handlerFault.times === 1, reason: SECRET })
-  noteIfUnprotected(processContext, handler, event.id)
   const blocksBefore = blocks
   let isBlocked = false
   // The time limit uses up an attempt, even if the handler never ends. But not if another handler has blocked it.

@@ -146,3 +146,13 @@ describe('the `next` pagination cursor of ctx.commit', () => {
     expect(() => text(next)).toThrow(expect.objectContaining({ code: 'INVALID_USE', details: { path: 'next' } }))
   })
 })
+
+describe('a wildcard in the type of a handler', () => {
+  it.each(['order.*', '*', ['order.placed', '*.paid']].map((types) => [types]))('is refused: %j', (types) => {
+    expect(() => on(types as string, 'pay', () => {})).toThrow('must not contain *')
+  })
+
+  it('differs from other signs, which real types contain', () => {
+    expect(on('order#placed', 'pay', () => {}).types).toEqual(['order#placed'])
+  })
+})
