@@ -73,7 +73,7 @@ export function describeStatus(status: InternalStatus, outboxTable: string | und
   const next = concerns.find(({ command }) => command !== undefined)?.command
 
   // A dead letter and the group that it holds are one problem, so such groups are listed under the dead letters.
-  const dead = concerns.findLast(({ kind }) => kind === 'dead')
+  const dead = concerns.findLast(({ kind, about }) => kind === 'dead' && about === undefined)
   const details = dead === undefined ? [] : concerns.filter(({ about }) => about === 'dead-letter')
   const problems = concerns.filter((concern) => !details.includes(concern))
   const lines = problems.flatMap((problem) => (problem === dead ? [problem, ...details] : [problem]))

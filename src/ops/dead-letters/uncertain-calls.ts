@@ -23,13 +23,17 @@ import { earliest, findUncertainRun, type UncertainRun } from './uncertain-runs.
  */
 
 export type CallCheck = {
-  /** Reads the ledger rows of these dead letters. Returns a note for each whose call may have succeeded. */
-  readonly ofLetters: (targets: readonly LetterTarget[]) => Promise<readonly (string | undefined)[]>
+  /** Reads the ledger rows of the stored ones among these dead letters. A row that could not be read is missing. */
+  readonly readRows: (targets: readonly LetterTarget[]) => Promise<StoredRows>
+  /** Returns a note for each of these dead letters whose call may have succeeded. */
+  readonly ofLetters: (targets: readonly LetterTarget[], rows: StoredRows) => readonly (string | undefined)[]
   /** The same for a dead outbox row. Only those of workers have run a handler. */
   readonly ofRow: (item: DeadItem) => Promise<string | undefined>
   /** Returns the warnings about all dead letters that were checked so far. */
   readonly warnings: () => readonly string[]
 }
+
+type StoredRows = ReadonlyMap<LetterTarget, LedgerRow | undefined>
 
 type CallCheckOptions = { readonly dryRun?: boolean; readonly onUncertain?: (item: DeadItem) => void }
 
@@ -51,13 +55,12 @@ export function createCallCheck(system: CheckedSystem, unchecked: SkippedChecks,
   const check: Check = { ...options, system, unchecked, findings }
 
   return {
-    ofLetters: async (targets) => {
-      const storedRows = await readStoredRows(check, targets)
-      return targets.map((target) => {
+    readRows: (targets) => readStoredRows(check, targets),
+    ofLetters: (targets, storedRows) =>
+      targets.map((target) => {
         const rows = target.copy?.ledgerEntries.map(({ row }) => row) ?? [storedRows.get(target)]
         return recordRuns(check, target.letter.item, rows)
-      })
-    },
+      }),
     ofRow: async (item) => {
       if (item.handler !== 'worker') return undefined
       const event = await readFromAllLedgers(system, item.id).catch((error) => reportUnread(check, error))
@@ -69,10 +72,7 @@ export function createCallCheck(system: CheckedSystem, unchecked: SkippedChecks,
 }
 
 /** Reads the rows with one batch for each ledger. A target that has a DLQ message (`copy`) brings its rows along. */
-async function readStoredRows(
-  check: Check,
-  targets: readonly LetterTarget[],
-): Promise<ReadonlyMap<LetterTarget, LedgerRow | undefined>> {
+async function readStoredRows(check: Check, targets: readonly LetterTarget[]): Promise<StoredRows> {
   const rows = new Map<LetterTarget, LedgerRow | undefined>()
   const withoutCopy = targets.filter(({ copy }) => copy === undefined)
 

@@ -13,7 +13,8 @@ export type FindSuccessor = (absent: string) => string | undefined
 
 /** `deployed` has the names of all handlers that are known to exist. */
 export function releaseOf(hold: HeldGroup, deployed: readonly string[], findSuccessor?: FindSuccessor): Release {
-  const removed = absentHandlerOf(hold, deployed)
+  // After a consumer's rename, no handler of its old name is known.
+  const removed = absentHandlerOf(hold, deployed) ?? [hold.handler].find((name) => findSuccessor?.(name))
   const as = removed && findSuccessor?.(removed)
   // Setting a renamed handler's events aside would let the group's later events overtake them.
   if (as !== undefined)

@@ -27,6 +27,8 @@ import { noRouteText } from '../wiring/unrouted.ts'
 import { READ_LOG } from './function-logs.ts'
 import { LATE_MS, type PlannedWaits } from './planned.ts'
 import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
+import { renameConcerns } from './rename-concerns.ts'
+import type { RenamedHandler } from './renamed-handlers.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
 import { countDeadLetters } from './totals.ts'
@@ -109,18 +111,29 @@ export function judgeStatus(
   unrouted: readonly RowSummary[] = [],
   deployed: readonly string[] = [],
   items: readonly DeadItem[] = [],
-  findSuccessor?: FindSuccessor,
+  renamed: readonly RenamedHandler[] = [],
 ): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
-  const planned = judgePlanned(facts)
+  // An old name's events are not late for any of the usual reasons, so its next step replaces those concerns.
+  const isCurrent = ({ name }: { readonly name: string }): boolean => !renamed.some((one) => one.name === name)
+  const planned = judgePlanned({
+    ...facts,
+    planned: (facts.planned ?? []).filter((one) => isCurrent(one) || one.late === 0),
+  })
+  // After a split or a merge, `redrive` keeps what must not move to that name.
+  const findSuccessor: FindSuccessor = (absent) => renamed.find(({ name }) => name === absent)?.newNames[0]
+  const holds = [...aboutHolds(facts, deployed, items, findSuccessor)]
+  const isNews = ({ kind, command }: InternalConcern): boolean =>
+    kind === 'late' || !holds.some((hold) => hold.command === command)
 
   return {
     concerns: [
+      ...renamed.flatMap(renameConcerns).filter(isNews),
       ...aboutOutbox(facts, system, unrouted),
-      ...aboutHandlers(facts, leftover),
-      ...aboutHolds(facts, deployed, items, findSuccessor),
+      ...aboutHandlers(facts, leftover, isCurrent),
+      ...holds,
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
       ...inFlightConcerns(facts),
@@ -227,6 +240,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
 function* aboutHandlers(
   { at, handlers, pauses, consumers }: StatusFacts,
   leftover: number,
+  isCurrent: (handler: { readonly name: string }) => boolean,
 ): Generator<InternalConcern> {
   for (const pause of pauses) {
     const command = pause.operator && commandLine('resume', [pause.name])
@@ -234,6 +248,7 @@ function* aboutHandlers(
   }
 
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
+    if (late > 0 && !isCurrent({ name })) continue
     const command = commandLine('list', [], { state: 'retrying', handler: name })
     const open = [
       retrying > 0 && pluralize(retrying, 'retrying event'),
@@ -280,9 +295,10 @@ function* aboutHolds(
   { holds }: StatusFacts,
   deployed: readonly string[],
   items: readonly DeadItem[],
-  findSuccessor: FindSuccessor | undefined,
+  findSuccessor: FindSuccessor,
 ): Generator<InternalConcern> {
-  const isDue = (hold: PausableHold): boolean => hold.pause === undefined && needsRedrive(hold, deployed)
+  const isDue = (hold: PausableHold): boolean =>
+    hold.pause === undefined && needsRedrive(hold, deployed) && findSuccessor(hold.handler) === undefined
   const releaseAll = releaseAllCommand(holds.filter(isDue), deployed, items)
   const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: adviceFor(hold, deployed, findSuccessor) }))
   for (const [n, { hold, release }] of named.entries()) {

@@ -2,8 +2,8 @@ import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isRival } from '../../ledger/manifests/rivals.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { consumerPart } from '../system.ts'
-import { handlersOf, typesIn, typesOfHandler } from './handler-names.ts'
-import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
+import { handlersOf, typesOfHandler } from './handler-names.ts'
+import { historyOf, nextHandlers } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
 
 /*
@@ -33,22 +33,6 @@ export function possibleRenames(
     .flatMap((name) =>
       others.filter((other) => isRival(takers, takerOf(name), other)).map((other) => ({ name, other })),
     )
-}
-
-/**
- * Returns the deployed handler that has replaced `name` for all types of its last version. Undefined if there is none, as
- * after a rollback, or if several names have come or gone: the new one could then repeat the work of another old one.
- */
-export function successorOf(consumers: readonly Versions[], name: string): string | undefined {
-  const successors = consumers.flatMap((consumer) => {
-    const last = consumer.manifests?.find((one) => subscribedHandlers([one]).includes(name))
-    return (typesIn(last, name) ?? []).map((type) => {
-      const before = subscribedHandlers(last ? [last] : [], type)
-      const [only, ...more] = possibleRenames(consumer, type, nextHandlers(consumer, type), before)
-      return only?.other === name && more.length === 0 ? only.name : undefined
-    })
-  })
-  return new Set(successors).size === 1 ? successors[0] : undefined
 }
 
 /**

@@ -75,9 +75,9 @@ describe.each(SEEDS)('seed %i', (seed) => {
 })
 
 it.each([
-  ['a retry', {}, 'has not tried'],
-  ['a rate limit', { rateLimit: { runs: 1, perSeconds: 300 } }, 'at their turn'],
-])('if events waited for %s during a rename, the advice of `status` loses none', async (_, options, symptom) => {
+  ['a retry', {}],
+  ['a rate limit', { rateLimit: { runs: 1, perSeconds: 300 } }],
+])('if events waited for %s during a rename, the advice of `status` loses none', async (_, options) => {
   const versionWith = (app: Shop['app'], name: string) => ({
     consumers: { shop: { handlers: [app.charge(), app.confirm(name, options), app.remind()] } },
   })
@@ -93,7 +93,7 @@ it.each([
   await shop.deploy(versionWith(shop.app, 'send-confirmation'), { overlapMs: 0 })
   shop.fix()
   await shop.pass(300 * MINUTE)
-  expect((await shop.type('status', 1)).words).toMatch(new RegExp(`${symptom}.* follow "Rename a handler"`))
+  expect((await shop.type('status', 1)).words).toContain('step 2 of "Rename a handler"')
 
   await moveEvents(shop)
   expect(await shop.finish()).toEqual({})

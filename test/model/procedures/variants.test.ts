@@ -3,7 +3,7 @@ import type { Handler } from '../../../src/consumer/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
-import { idOf, untilSent } from './harness/incidents.ts'
+import { untilSent } from './harness/incidents.ts'
 import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { OLD_QUEUE, openOldApp } from './old-app.ts'
 
@@ -56,29 +56,15 @@ describe('a handler is renamed, and one of another type keeps the old name', () 
     return shop
   }
 
-  it('with ids and --type, the other one keeps its dead letter', async () => {
+  it('with --type, the other one keeps its dead letter', async () => {
     const shop = await renameBesideNamesake()
-    const id = idOf(shop, 'dead')
-    const page = await shop.read(SECTION, { redrive: `redrive ${id}`, discard: 'discard --type order.placed' })
-    const list = 'dead-letters --each --handler shop/confirm --type order.placed'
-    page.says(`\`${list}\`, and put their ids after \`redrive\` in step 2`)
-    const { out } = await page.type(list, 1)
-    expect(out).toContain(id)
-    expect(out).not.toContain(idOf(shop, 'namesake'))
-    await page.confirm('redrive --handler shop/confirm --as')
+    const page = await shop.read(SECTION, { discard: 'discard --type order.placed' })
+    const { words } = await page.confirm('redrive --handler shop/confirm --as', 1)
+    expect(words).toContain('does not take order.reminder')
     page.says("add `--type` with the renamed one's type")
     await page.next('discard', 'any')
     expect((await shop.type('redrive --handler shop/confirm --yes')).words).toContain('1 dead letter redriven')
     expect(await shop.redriveAndFinish(['held'])).toEqual({})
-  })
-
-  it('without them, that dead letter is never handled', async () => {
-    const shop = await renameBesideNamesake()
-    const page = await shop.read(SECTION)
-    await page.confirm('redrive --handler shop/confirm --as', 'any')
-    await page.next('discard', 'any')
-    await shop.type('redrive --handler shop/confirm --yes', 'any')
-    expect((await shop.redriveAndFinish(['held'])).never).toEqual(['remind namesake'])
   })
 })
 

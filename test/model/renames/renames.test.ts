@@ -326,7 +326,7 @@ it('a third name does not run an event that `redrive --as` has sent to the secon
   site.write()
   await site.pass(MINUTE)
 
-  await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/a' }, as: 'c/b' }))
+  await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/a' }, as: 'c/b', force: true }))
   site.duplicate(event)
   await site.pass(MINUTE)
   site.deploy(['b:book'])

@@ -82,10 +82,20 @@ describe('a consumer that is rolled back after its new handler has thrown', () =
   it.each<[string, Spec[]]>([
     ['two new handlers', [PAY, ['placed', 'book'], ['placed', 'pack']]],
     ['one new handler in place of two', [['placed', 'book']]],
-    ['a new handler of another type', [PAY, ['paid', 'book']]],
-  ])('`status` guesses no new name from %s', async (_, next) => {
+  ])('after %s, the command of `status` names one, and runs no event that needs a decision', async (_, next) => {
     const { shop } = await rollBack()
     const system = shop.redeploy(next)
+    await shop.play('placed')
+    expect(await heldIn(system)).toMatchObject([{ command: 'redrive --handler c/stock --as c/book' }])
+
+    const { kept } = await shop.redrive({ select: { handler: 'c/stock' }, as: 'c/book' }, system)
+    expect(kept).toBeGreaterThan(0)
+    expect(shop.done).toEqual(['pay 1'])
+  })
+
+  it('`status` guesses no new name from a new handler of another type', async () => {
+    const { shop } = await rollBack()
+    const system = shop.redeploy([PAY, ['paid', 'book']])
     await shop.play('placed')
     expect(await heldIn(system)).toMatchObject([{ command: 'redrive --handler c/stock --set-aside' }])
   })

@@ -1,0 +1,236 @@
+import { chunksOf } from '../../base/chunks.ts'
+import { finisherInReason } from '../../base/stop-reason.ts'
+import { shellQuote } from '../../base/words.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isDeclined, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { type LedgerEntry, readEvent } from '../../ledger/store/ledger-entries.ts'
+import { commandLine } from '../command-line.ts'
+import type { Notice } from '../notice.ts'
+import { anyOf } from '../one-or-many.ts'
+import type { RowSummary } from '../row-summary.ts'
+import type { Selection } from '../selection.ts'
+import { stateNameInListing } from '../state-names.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
+import type { Resolution } from '../stored-messages/resolve-letters.ts'
+import type { DeadLetter } from '../stored-messages/stored-letters.ts'
+import { type CheckedSystem, selectsHandler } from '../system.ts'
+import type { SkippedChecks } from '../unchecked.ts'
+import { handlersOf } from '../wiring/handler-names.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
+import { isReplayable } from '../wiring/replayable.ts'
+import { type DeployedConsumers, readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
+import { type RowHandlers, reachesDecode } from './absent-handlers.ts'
+import { readEventId } from './identify-dead-row.ts'
+import { formerNamesOf, type NameHistory, namesOfConsumer, namesOfWorker, newNamesOf } from './name-history.ts'
+
+/*
+ * Could a redrive repeat or lose work, because handlers have changed their names? The *receiver* is the handler that
+ * would run the event, and `name-history.ts` defines former and new names. Any of these keeps the event:
+ *
+ *   1. With `as`: the receiver does not take its type.
+ *   2. A former name of the receiver has finished it.                          `force` sends it
+ *   3. With `as`: another new name takes its type, and has not got it.         `force` sends it, and that name needs a replay
+ *
+ * Rule 2 passes the redrive of a replay, and a `replayable` receiver unless the former name wrote follow-up events or
+ * pages. Rule 3 is only for consumers. A worker offers a redriven row to all its handlers, so the other new name gets a
+ * dead letter of its own.
+ */
+
+type Hazard =
+  /** `takers` are the new names for that type. With `isGuess`, the receiver may have got the type since it last ran. */
+  | {
+      readonly kind: 'other-type'
+      readonly type: string
+      readonly takers: readonly string[]
+      readonly isGuess: boolean
+    }
+  | { readonly kind: 'finished'; readonly receiver: string; readonly by: readonly string[] }
+  | { readonly kind: 'split'; readonly others: readonly string[] }
+
+export type NameCheck = {
+  /** Returns undefined if the event may be sent. `row` is its ledger row, if that could be read. */
+  readonly ofLetter: (letter: DeadLetter, row: LedgerRow | undefined) => Promise<Resolution | undefined>
+  readonly ofRow: (row: RowSummary, handlers: RowHandlers) => Promise<Resolution | undefined>
+  /** Call this for each event that was sent, or would be. */
+  readonly noteSent: (letter: DeadLetter) => void
+  /** The replays that give the other new names what `force` has moved past them. */
+  readonly replays: () => readonly Notice[]
+}
+
+type Settings = {
+  readonly system: CheckedSystem
+  readonly select: Selection
+  readonly as: string | undefined
+  readonly force: boolean
+  readonly unchecked: SkippedChecks
+}
+
+/** The consumer that would get a dead letter. `versions` are those that have run there, or in the letter's own queue. */
+type Place = { readonly consumer: WiredConsumer; readonly history: NameHistory; readonly versions: ReadonlySet<string> }
+
+/** Keeps a printed command below the limit of 8,191 characters in Windows' cmd.exe. */
+const IDS_PER_REPLAY = 200
+
+export function createNameCheck(settings: Settings): NameCheck {
+  const { system, select, as, force, unchecked } = settings
+  let deployed: Promise<DeployedConsumers> | undefined
+  const places = new Map<string, Place>()
+  /** The other new names of each event that `force` has passed, by its tag. */
+  const passed = new Map<string, readonly string[]>()
+  const missed = new Map<string, string[]>()
+
+  const placeOf = async ({ consumer: own, name, item }: DeadLetter): Promise<Place | undefined> => {
+    deployed ??= readDeployedConsumers({ ...system, ledgerTables: [] }, unchecked)
+    const { consumers } = await deployed
+    const origin = consumers.find((one) => one.name === own?.name && one.queueUrl === own.queueUrl)
+    if (origin === undefined) return undefined
+
+    const consumer = receiverOf(consumers, origin, as ?? name, item.type)
+    return places.getOrInsertComputed(`${origin.name} ${origin.queueUrl} ${consumer.queueUrl}`, () => ({
+      consumer,
+      history: namesOfConsumer(consumer),
+      versions: new Set([origin, consumer].flatMap(({ manifests = [] }) => manifests.map(({ version }) => version))),
+    }))
+  }
+
+  const ofLetter: NameCheck['ofLetter'] = async (letter, row) => {
+    if (as === undefined && isLeftToConsumer(letter, row)) return undefined
+    const place = await placeOf(letter)
+    const hazards = place === undefined ? [] : await findInConsumer(settings, place, letter)
+
+    for (const hazard of hazards) if (hazard.kind === 'split') passed.set(letter.tag, hazard.others)
+    return keepFor(hazards.filter(({ kind }) => kind === 'other-type' || !force))
+  }
+
+  const ofRow: NameCheck['ofRow'] = async (row, handlers) => {
+    // All handlers of a worker share the row, but `force` speaks only for those that the operator has selected.
+    const isForced = (receiver: string): boolean =>
+      force && (receiver === as || anyOf(select.handler, (name) => name === 'worker' || selectsHandler(name, receiver)))
+    const receivers = [...new Set([...handlers.deployed, as ?? []].flat())].filter((name) => !isForced(name))
+    return keepFor(await findInWorker(system, row, handlers, receivers))
+  }
+
+  return {
+    ofLetter,
+    ofRow,
+    noteSent: ({ tag, id }) => {
+      for (const name of passed.get(tag) ?? []) missed.getOrInsert(name, []).push(id)
+    },
+    replays: () =>
+      [...missed].flatMap(([handler, ids]) =>
+        chunksOf(ids, IDS_PER_REPLAY).map((some) => ({
+          kind: 'replay',
+          text: `${handler} does not get the events that move to ${as}. If it does a part of their work, run this once they are handled, and then add --yes:`,
+          command: commandLine('replay', some, { handler, missing: true }),
+        })),
+      ),
+  }
+}
+
+/**
+ * Whether the consumer itself will look for other names, or the event is already on its way. It does not look after a
+ * stop for such a name, or if a command has addressed the event, which leaves its row without a version.
+ */
+function isLeftToConsumer({ item }: DeadLetter, row: LedgerRow | undefined): boolean {
+  if (!['dead', 'redriven', 'unknown'].includes(stateNameInListing(item))) return true
+  return row?.version !== undefined && row.stoppedIn === undefined
+}
+
+async function findInConsumer(settings: Settings, place: Place, letter: DeadLetter): Promise<readonly Hazard[]> {
+  const { as } = settings
+  const { consumer, history, versions } = place
+  const { type, source, reason } = letter.item
+  if (type === undefined) return []
+
+  const receiver = as ?? letter.name
+  const newNames = as === undefined ? [] : newNamesOf(history, letter.name, type).filter((name) => name !== as)
+  if (as !== undefined && (await lacksType(settings, place, letter, type)))
+    return [{ kind: 'other-type', type, takers: newNames, isGuess: consumer.handlers === undefined }]
+
+  const former = formerNamesOf(history, receiver, type).filter((name) => name !== letter.name)
+  if (former.length + newNames.length === 0) return []
+
+  const { ledgerEntries } = await readEvent(letter.ledger, letter.id)
+  const entries = ledgerEntries.filter(({ event }) => (event?.source ?? source) === source)
+  const rowOf = (name: string): LedgerRow | undefined => entries.find((one) => one.name === name)?.row
+  const isHarmful = ({ version, paged, wrote = [] }: LedgerRow): boolean => {
+    // What a handler has finished in another queue, it has finished beside this one.
+    if (version !== undefined && !versions.has(version)) return false
+    return paged !== undefined || wrote.length > 0 || !isReplayable(consumer, receiver)
+  }
+  const hasFinished = (name: string): boolean => {
+    const row = rowOf(name)
+    return row === undefined ? name === finisherInReason(reason) : wasHandled(row) && isHarmful(row)
+  }
+
+  const by = isReplay(rowOf(letter.name)) || isReplay(rowOf(receiver)) ? [] : former.filter(hasFinished)
+  const others = newNames.filter((name) => !hasGot(rowOf(name)))
+  return [
+    ...(by.length > 0 ? [{ kind: 'finished', receiver, by } as const] : []),
+    ...(others.length > 0 ? [{ kind: 'split', others } as const] : []),
+  ]
+}
+
+/** Rule 1. `checkNewName` speaks for a receiver that is unknown, and `absent-handlers.ts` explains the exceptions. */
+async function lacksType(
+  { as = '', select }: Settings,
+  { consumer, history }: Place,
+  letter: DeadLetter,
+  type: string,
+): Promise<boolean> {
+  const isKnown = [consumer, ...(consumer.namesakes ?? [])].some((one) => handlersOf(one).includes(as))
+  if (!isKnown || history.takersOf(type).includes(as)) return false
+  if (consumer.handlers === undefined && select.ids?.includes(letter.id)) return false
+  return !(await reachesDecode(letter))
+}
+
+async function findInWorker(
+  system: CheckedSystem,
+  row: RowSummary,
+  { worker }: RowHandlers,
+  receivers: readonly string[],
+): Promise<readonly Hazard[]> {
+  if (worker === undefined) return []
+  const history = namesOfWorker(worker)
+  const pairs = receivers.map((receiver) => ({ receiver, former: formerNamesOf(history, receiver, row.type ?? '') }))
+  if (pairs.every(({ former }) => former.length === 0)) return []
+
+  const { ledgerEntries } = await readFromAllLedgers(system, await readEventId(system, row))
+  const entryOf = (name: string): LedgerEntry | undefined => ledgerEntries.find((one) => one.name === name)
+  // The outbox row lists the finished handlers for longer than the ledger keeps their rows.
+  const hasFinished = (name: string): boolean =>
+    entryOf(name) === undefined ? row.accepted.includes(name) : wasHandled(entryOf(name)?.row)
+
+  return pairs.flatMap(({ receiver, former }): readonly Hazard[] => {
+    const by = isReplay(entryOf(receiver)?.row) ? [] : former.filter(hasFinished)
+    return by.length === 0 ? [] : [{ kind: 'finished', receiver, by }]
+  })
+}
+
+/** Whether the handler has finished the event itself, or a command has reopened its skip. */
+function isReplay(row: LedgerRow | undefined): boolean {
+  return wasHandled(row) || (row?.skippedFor !== undefined && !isDeclined(row))
+}
+
+/** Whether the handler has had a delivery of its own: it has finished the event, or it is listed or discarded there. */
+function hasGot(row: LedgerRow | undefined): boolean {
+  return !['none', 'moved'].includes(stateOf(row)) && !(isDeclined(row) && row?.skippedFor !== undefined)
+}
+
+function keepFor(hazards: readonly Hazard[]): Resolution | undefined {
+  return hazards.length === 0 ? undefined : { outcome: 'kept', note: hazards.map(hazardText).join('. Also, ') }
+}
+
+function hazardText(hazard: Hazard): string {
+  switch (hazard.kind) {
+    case 'other-type': {
+      const instead = hazard.takers.length === 0 ? '' : `. Redrive it with --as ${hazard.takers.join(' or --as ')}`
+      const byId = hazard.isGuess ? ". If it has got that type since the consumer's last message, redrive by id" : ''
+      return `the handler in --as does not take ${shellQuote(hazard.type)}${instead}${byId}`
+    }
+    case 'finished':
+      return `${hazard.by.join(' and ')} ${hazard.by.length === 1 ? 'has' : 'have'} finished it. If ${hazard.receiver} does that work now, discard it by its id, with --handler and --unfinished. Otherwise add --force`
+    case 'split':
+      return `${hazard.others.join(' and ')} may do a part of its work, and would never get it. Add --force, which moves it and prints the replay for that part`
+  }
+}
