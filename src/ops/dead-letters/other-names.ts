@@ -2,7 +2,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { finisherInReason } from '../../base/stop-reason.ts'
 import { shellQuote } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isDeclined, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { isSkipped, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { type LedgerEntry, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { commandLine } from '../command-line.ts'
 import type { Notice } from '../notice.ts'
@@ -209,12 +209,12 @@ async function findInWorker(
 
 /** Whether the handler has finished the event itself, or a command has reopened its skip. */
 function isReplay(row: LedgerRow | undefined): boolean {
-  return wasHandled(row) || (row?.skippedFor !== undefined && !isDeclined(row))
+  return wasHandled(row) || (row?.skippedFor !== undefined && !isSkipped(row))
 }
 
 /** Whether the handler has had a delivery of its own: it has finished the event, or it is listed or discarded there. */
 function hasGot(row: LedgerRow | undefined): boolean {
-  return !['none', 'moved'].includes(stateOf(row)) && !(isDeclined(row) && row?.skippedFor !== undefined)
+  return !['none', 'moved'].includes(stateOf(row)) && !isSkipped(row)
 }
 
 function keepFor(hazards: readonly Hazard[]): Resolution | undefined {
