@@ -10,6 +10,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   consumer: async () => (await import('./consumer.ts')).measureConsumer,
   enqueue: async () => (await import('./enqueue.ts')).measureEnqueue,
   schema: async () => (await import('./schema.ts')).measureSchema,
+  definition: async () => (await import('./definition.ts')).measureDefinition,
   sweep: async () => (await import('./sweep.ts')).measureSweep,
   size: async () => (await import('./size.ts')).measureSize,
   'cold-start': async () => (await import('./cold-start.ts')).measureColdStart,
