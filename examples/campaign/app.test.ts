@@ -11,7 +11,7 @@ const addRecipients = await import('./add-recipients.ts')
 const { fanOut, send } = await import('./mail.ts')
 const campaign = { campaignId: 'spring', subject: 'New teas' }
 
-test('each recipient gets one item and one event, on three pages', async () => {
+test('each recipient gets one item and one event, on five pages', async () => {
   await addRecipients.handler({ campaignId: 'spring', count: 100 })
 
   const { items, events } = await aws.runHandler(fanOut, { data: campaign })

@@ -21,8 +21,8 @@ export const fanOut = on(
       ExpressionAttributeValues: { ':pk': `recipients/${data.campaignId}` },
       ExclusiveStartKey: ctx.cursor,
       ConsistentRead: true,
-      // A transaction has at most 100 actions, and each recipient takes two.
-      Limit: 40,
+      // A page has room for 98 actions. Each recipient takes two, or four if you give its event a group.
+      Limit: 24,
     })
     await ctx.commit(
       Items.map(({ sk }) => putMail(data.campaignId, sk, 'queued')),
@@ -30,7 +30,6 @@ export const fanOut = on(
         // The key finds one recipient's mail. Commands print it, so it has an id and no address.
         events: Items.map(({ sk, email }) =>
           MailRequested.create({
-            source: 'mail',
             key: `${data.campaignId}/${sk}`,
             data: { campaignId: data.campaignId, subject: data.subject, recipientId: sk, to: email },
           }),

@@ -9,6 +9,6 @@ export async function handler({ campaignId, subject }: { campaignId: string; sub
     writes: [
       { Put: { TableName: process.env.CAMPAIGNS_TABLE, Item, ConditionExpression: 'attribute_not_exists(pk)' } },
     ],
-    events: [CampaignStarted.create({ source: 'campaigns', key: campaignId, data: { campaignId, subject } })],
+    events: [CampaignStarted.create({ key: campaignId, data: { campaignId, subject } })],
   })
 }

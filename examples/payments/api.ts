@@ -50,7 +50,7 @@ async function placeOrder(userId: string, body: unknown): Promise<Decision> {
   return {
     reply: json(202, { orderId }),
     writes: [{ Put: { TableName: process.env.ORDERS_TABLE, Item } }],
-    events: [PaymentRequested.create({ source: 'shop', data: { orderId, tryNumber: 1 } })],
+    events: [PaymentRequested.create({ data: { orderId, tryNumber: 1 } })],
   }
 }
 
@@ -66,7 +66,7 @@ async function payAgain(userId: string, orderId: string, body: unknown): Promise
   return {
     reply: json(202, { orderId }),
     writes: [changeOrder(order, { tryNumber, card: input.card, paymentId: undefined, outcome: undefined })],
-    events: [PaymentRequested.create({ source: 'shop', data: { orderId, tryNumber } })],
+    events: [PaymentRequested.create({ data: { orderId, tryNumber } })],
   }
 }
 
@@ -79,7 +79,7 @@ async function cancelOrder(userId: string, orderId: string): Promise<Decision> {
     reply: json(202, { orderId }),
     writes: [changeOrder(order, { canceled: true, unsettled: undefined })],
     // This event shares no `group` with the payment, so it never waits behind the payment's retries.
-    events: [OrderCanceled.create({ source: 'shop', data: { orderId } })],
+    events: [OrderCanceled.create({ data: { orderId } })],
   }
 }
 

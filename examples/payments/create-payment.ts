@@ -30,7 +30,7 @@ export const createPayment = on(
       metadata: { orderId },
     })
     const key = `${PaymentCreated.type}/${orderId}/${tryNumber}`
-    const events = [PaymentCreated.create({ source: 'payments', key, data: { orderId, tryNumber } })]
+    const events = [PaymentCreated.create({ key, data: { orderId, tryNumber } })]
     await ctx.commit([changeOrder(order, { paymentId })], { events })
   },
   // Each write can succeed only once, so a replay that makes it must also publish its event.

@@ -7,11 +7,15 @@ const cents = z.number().int().positive()
 const outcome = order.extend({ email: z.string(), cents })
 const payout = z.object({ payoutId: z.string(), sellerId: z.string(), cents })
 const refund = z.object({ id: z.string() })
+const source = 'payments'
 
-export const PaymentRequested = defineEvent({ type: 'payment.requested', schema: paymentTry })
-export const PaymentCreated = defineEvent({ type: 'payment.created', schema: paymentTry })
-export const PaymentSucceeded = defineEvent({ type: 'payment.succeeded', schema: outcome })
-export const PaymentFailed = defineEvent({ type: 'payment.failed', schema: outcome })
+export const PaymentRequested = defineEvent({ type: 'payment.requested', schema: paymentTry, source: 'shop' })
+export const PaymentCreated = defineEvent({ type: 'payment.created', schema: paymentTry, source })
+
+// With this group, the receipt of the next try waits while the mail about a decline is retried.
+const ofOrder = { schema: outcome, source, group: ({ orderId }: { orderId: string }) => orderId }
+export const PaymentSucceeded = defineEvent({ type: 'payment.succeeded', ...ofOrder })
+export const PaymentFailed = defineEvent({ type: 'payment.failed', ...ofOrder })
 
 type Try = z.infer<typeof outcome> & { tryNumber: number }
 
@@ -21,19 +25,18 @@ type Try = z.infer<typeof outcome> & { tryNumber: number }
  */
 export function outcomeEvent(definition: typeof PaymentSucceeded | typeof PaymentFailed, order: Try) {
   const { orderId, tryNumber, email, cents } = order
-  return definition.create({
-    source: 'payments',
-    key: `${definition.type}/${orderId}/${tryNumber}`,
-    // While the mail about a decline is retried, the receipt of the next try waits behind it.
-    group: orderId,
-    data: { orderId, email, cents },
-  })
+  return definition.create({ key: `${definition.type}/${orderId}/${tryNumber}`, data: { orderId, email, cents } })
 }
 
-export const OrderCanceled = defineEvent({ type: 'order.canceled', schema: order })
-export const RefundChanged = defineEvent({ type: 'refund.changed', schema: refund })
-export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund.extend(order.shape) })
+export const OrderCanceled = defineEvent({ type: 'order.canceled', schema: order, source: 'shop' })
+export const RefundChanged = defineEvent({
+  type: 'refund.changed',
+  schema: refund,
+  source: 'stripe',
+  group: ({ id }) => id,
+})
+export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund.extend(order.shape), source })
 
 export const SettlementDue = defineEvent({ type: 'settlement.due', schema: z.object({ scheduledAt: z.string() }) })
-export const SettlementRequested = defineEvent({ type: 'settlement.requested', schema: order })
-export const PayoutRequested = defineEvent({ type: 'payout.requested', schema: payout })
+export const SettlementRequested = defineEvent({ type: 'settlement.requested', schema: order, source })
+export const PayoutRequested = defineEvent({ type: 'payout.requested', schema: payout, source })

@@ -16,9 +16,9 @@ export const findUnsettled = on(
       TableName: process.env.ORDERS_TABLE,
       IndexName: 'unsettled',
       ExclusiveStartKey: ctx.cursor,
-      Limit: 25,
+      Limit: 24,
     })
-    const events = Items.map(({ orderId }) => SettlementRequested.create({ source: 'payments', data: { orderId } }))
+    const events = Items.map(({ orderId }) => SettlementRequested.create({ data: { orderId } }))
     await ctx.commit([], { events, next: LastEvaluatedKey })
   },
   { emits: [SettlementRequested] },
@@ -33,7 +33,7 @@ export const settleOrder = on(
     if (!order.unsettled) return
     const cents = Math.floor((order.cents * SELLER_PERCENT) / 100)
     const data = { payoutId: `order/${orderId}`, sellerId: order.sellerId, cents }
-    const events = [PayoutRequested.create({ source: 'payments', key: `${PayoutRequested.type}/${orderId}`, data })]
+    const events = [PayoutRequested.create({ key: `${PayoutRequested.type}/${orderId}`, data })]
     await ctx.commit([changeOrder(order, { settled: true, unsettled: undefined })], { events })
   },
   // An order is marked only once, so a replay that marks it must also request its payout.

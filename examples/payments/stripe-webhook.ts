@@ -25,7 +25,7 @@ export async function handler(request: HttpRequest): Promise<Reply> {
     // Store only the id: webhooks arrive in any order, and a redelivery can have another body.
     const { id } = hook.data.object
     await outbox.transact({
-      events: [RefundChanged.create({ source: 'stripe', key: hook.id, group: id, data: { id } })],
+      events: [RefundChanged.create({ key: hook.id, data: { id } })],
     })
   }
   return json(200, {})

@@ -18,7 +18,7 @@ export const syncRefund = on(
     const order = orderId ? await findOrder(orderId) : undefined
     if (!order) return // this app did not make the payment
     // The key reports a failure once, also in a replay, which has `eventsAgain`.
-    const report = { source: 'payments', key: `refund-failed/${id}`, data: { id, orderId: order.orderId } }
+    const report = { key: `refund-failed/${id}`, data: { id, orderId: order.orderId } }
     const events = hasFailed(refund) ? [RefundFailed.create(report)] : []
     await ctx.commit([changeOrder(order, { refunds: { ...order.refunds, [id]: status } })], { events })
   },

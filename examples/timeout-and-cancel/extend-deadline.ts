@@ -19,7 +19,7 @@ export async function handler({ orderId, minutes }: { orderId: string; minutes: 
   }
   await outbox.transact({
     writes: [{ Update: extend }],
-    events: [OrderUnpaid.create({ source: 'shop', data: { orderId, extendedTo }, ...deadline })],
+    events: [OrderUnpaid.create({ data: { orderId, extendedTo }, ...deadline })],
   })
   return 'extended'
 }

@@ -14,6 +14,6 @@ export async function handler({ orderId, item }: { orderId: string; item: string
   await outbox.transact({
     writes: [{ Put }],
     // With `item` in the data, another order with this id throws `EVENT_CONFLICT`, instead of passing for a retry.
-    events: [OrderUnpaid.create({ source: 'shop', key: `placed/${orderId}`, data: { orderId, item }, ...deadline })],
+    events: [OrderUnpaid.create({ key: `placed/${orderId}`, data: { orderId, item }, ...deadline })],
   })
 }

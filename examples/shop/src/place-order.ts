@@ -1,5 +1,5 @@
 import { isOutboxError, type Outbox } from 'dynamodb-outbox'
-import { ConfirmationRequested, OrderPlaced, OrderUnpaid, SOURCE } from './events.ts'
+import { ConfirmationRequested, OrderPlaced, OrderUnpaid } from './events.ts'
 import { PAYMENT_MS, unpaidKey } from './payment.ts'
 
 export type Order = {
@@ -32,8 +32,8 @@ export function createPlaceOrder({ outbox, shopTable, now }: Orders) {
     const order = { orderId, customerId, sku, quantity }
     const deliverAt = new Date(now() + PAYMENT_MS)
     const events = [
-      OrderPlaced.create({ source: SOURCE, group: customerId, sequence: 'auto', data: order }),
-      ConfirmationRequested.create({ source: SOURCE, key: `confirmation:${orderId}`, data: { orderId, customerId } }),
+      OrderPlaced.create({ data: order }),
+      ConfirmationRequested.create({ key: `confirmation:${orderId}`, data: { orderId, customerId } }),
       OrderUnpaid.create({ ...unpaidKey(orderId), group: customerId, data: { orderId }, deliverAt }),
     ]
     try {

@@ -1,6 +1,6 @@
 import { type Event, isOutboxError } from 'dynamodb-outbox'
 import type { HandlerContext } from 'dynamodb-outbox/consumer'
-import { SOURCE, StockRejected, StockReserved } from './events.ts'
+import { StockRejected, StockReserved } from './events.ts'
 import type { Order } from './place-order.ts'
 
 /**
@@ -27,7 +27,7 @@ export function createReserveStock({ shopTable, now }: { readonly shopTable: str
         ExpressionAttributeValues: { ':quantity': quantity },
       },
     }
-    const followUp = { source: SOURCE, key: `stock:${orderId}`, data: { orderId, sku } }
+    const followUp = { key: `stock:${orderId}`, data: { orderId, sku } }
     try {
       await ctx.commit([takeStock, decide('reserved')], { events: [StockReserved.create(followUp)] })
     } catch (error) {

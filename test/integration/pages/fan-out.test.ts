@@ -117,18 +117,18 @@ describe('the fan-in finishes once, after the last mail', () => {
     expect(finished()).toEqual([0])
   })
 
-  it('if the fan-out creates the items, and stalls after 45 of 50', async () => {
-    const { aws, start, pass, finished, refused, read } = await openCampaign(50, { createsItems: true })
+  it('if the fan-out creates the items, and stalls after 24 of 30', async () => {
+    const { aws, start, pass, finished, refused, read } = await openCampaign(30, { createsItems: true })
     const sent = async () => (await read('recipients')).filter(({ outcome }) => outcome).length
     refused.add('later pages')
     await start()
     await pass(3 * MINUTE)
-    expect([await sent(), finished()]).toEqual([45, []])
+    expect([await sent(), finished()]).toEqual([24, []])
 
     refused.clear()
     await redrive(aws.system(), { select: { all: true }, ...ANN })
     await pass(3 * MINUTE)
-    expect([await sent(), finished()]).toEqual([50, [0]])
+    expect([await sent(), finished()]).toEqual([30, [0]])
   })
 
   // With two recipients, there are five commits: `fan-out`, `watch`, twice `send`, and `check`.

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
@@ -90,4 +90,40 @@ it("the receipt sample neither holds a customer's group, nor waits for another h
   expect(shipped).toEqual(['1', '2'])
   expect(log.mock.calls.map(([, key]) => key)).toEqual(['1', '2', '3', '4'])
   expect(await shop.listed()).toEqual(['1 dead', '3 dead', '4 parked'])
+})
+
+describe("if a confirmation's mail is a dead letter", () => {
+  async function play(mailOptions: { onDeadLetter?: 'continue' }) {
+    const { BookingPaid, BookingCanceled } = await import(join(await writePage(PAGE), 'booking-events.ts'))
+    const done: string[] = []
+    const handle = (name: string, options = {}) =>
+      on(
+        [BookingPaid.type, BookingCanceled.type],
+        name,
+        ({ type }, { redriven }) =>
+          name === 'mail' && type === BookingPaid.type && !redriven
+            ? permanentError('no')
+            : done.push(`${name} ${type}`),
+        options,
+      )
+    const each = { seats: { handlers: [handle('seats')] }, mail: { handlers: [handle('mail', mailOptions)] } }
+    const shop = openWiredShop({ consumers: ['seats', 'mail'], each })
+    const data = { bookingId: 'b-1' }
+    await shop.outbox.transact({ events: [BookingPaid.create({ data }), BookingCanceled.create({ data })] })
+    await shop.run(HOUR)
+    return { shop, done }
+  }
+  const SEATS = ['seats booking.paid', 'seats booking.canceled']
+
+  it('a consumer of its own keeps the mails in order, and stops nothing else', async () => {
+    const { shop, done } = await play({})
+    expect(done).toEqual(SEATS)
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run(HOUR)
+    expect(done).toEqual([...SEATS, 'mail booking.paid', 'mail booking.canceled'])
+  })
+
+  it("the cancellation's mail overtakes it under 'continue'", async () => {
+    expect((await play({ onDeadLetter: 'continue' })).done).toEqual([...SEATS, 'mail booking.canceled'])
+  })
 })
