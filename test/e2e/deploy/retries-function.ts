@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Consumer, createConsumer, type HandlerContext, on } from '../../../src/consumer/index.ts'
+import { createConsumer, type HandlerContext, on } from '../../../src/consumer/index.ts'
 
 /** Counts how often an event was finished, and notes when and in which attempt. */
 function finish(pk: string | undefined, { attempt, commit, envelope }: HandlerContext): Promise<unknown> {
@@ -40,7 +40,4 @@ const wait = on(
   { maxAttempts: 1 },
 )
 
-const consumer = createConsumer({ name: 'check', handlers: [fail, work, wait] })
-
-/** Not `async`, like the wrapper of middy 5. Lambda may detect an empty event loop only in an `async` function. */
-export const handler: Consumer = (event, context) => consumer(event, context)
+export const handler = createConsumer({ name: 'check', handlers: [fail, work, wait] })

@@ -14,8 +14,8 @@ import type { Shell } from './cdk-init.ts'
 import { type GeneratedProject, INSTALLATIONS, type Installation, type Project } from './installations.ts'
 
 /**
- * `npm run test:fit [-- --json] [-- --only <part of a title>]` installs the packed package together with old and new
- * versions of common tools.
+ * `npm run test:fit [-- --json] [-- --only <part of a title>]` installs the packed package together with common tools,
+ * in their newest versions and in the oldest ones that it supports.
  *
  * Small projects compile an app with their own settings, and the app handles an event. The exit code is 1 if a step of
  * a project fails. Then its output is printed.
@@ -108,8 +108,9 @@ async function writeProject(folder: string, project: Project, { skipLibCheck = f
   const { module, moduleResolution, source, call = '', files } = project
   const es = module === 'ES module'
   const compilerOptions = {
-    module: moduleResolution === 'node16' ? 'node16' : es ? 'esnext' : 'commonjs',
+    module: moduleResolution === 'nodenext' ? 'nodenext' : 'esnext',
     moduleResolution,
+    // The package's types must not need the `lib` of Temporal.
     target: 'es2022',
     types: ['node'],
     strict: true,
@@ -142,7 +143,7 @@ async function handleWritten(project: Project, folder: string): Promise<void> {
   if (handled.length !== 1) throw new Error(`Expected one handled event, got ${handled.length}`)
 }
 
-/** Runs a command with the tools of the project. It uses the Node that the project has installed, or else this one. */
+/** Runs a command with the tools of the project, and with this Node.js. */
 function run(command: string, cwd: string, env: NodeJS.ProcessEnv = {}): Promise<string> {
   const PATH = [join(cwd, '../node_modules/.bin'), dirname(process.execPath), process.env['PATH']].join(delimiter)
   return type(command, cwd, { ...process.env, PATH, ...env })

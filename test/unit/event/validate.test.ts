@@ -183,7 +183,7 @@ describe('an event timestamp', () => {
     ['a Date in the year 275760', new Date(8.64e15), 'a date'],
   ])('is rejected if it is %s', (_, time, got) => {
     expect(refusal({ ...good, time })).toBe(
-      `event.time must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
+      `event.time must be a Date, a Temporal.Instant or ZonedDateTime, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
     )
   })
 
