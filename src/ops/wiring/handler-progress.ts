@@ -17,7 +17,7 @@ import {
   ownLedgerEntries,
   type Subscriber,
 } from './expected-deliveries.ts'
-import { type HandlerRecord, isSameEvent, openHandlers } from './handler-records.ts'
+import { type HandlerRecord, isSameEvent, openHandlers, withoutRecord } from './handler-records.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
 import type { Rename } from './renames.ts'
 import type { OnUncertainty, Uncertainty } from './uncertainty.ts'
@@ -215,7 +215,7 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
         ...(isPaused(name) && { reason: PAUSED }),
       }),
     ),
-    ...skipped.map(
+    ...withoutRecord(skipped, handlerRecords).map(
       (name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: whySkipped(name, verdict.renames) }),
     ),
   ]
