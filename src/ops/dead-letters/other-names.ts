@@ -18,6 +18,7 @@ import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import { isReplayable } from '../wiring/replayable.ts'
+import { historyOf, subscribedHandlers } from '../wiring/version-history.ts'
 import { type DeployedConsumers, readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { type RowHandlers, reachesDecode } from './absent-handlers.ts'
 import { readEventId } from './identify-dead-row.ts'
@@ -139,7 +140,7 @@ function isLeftToConsumer({ item }: DeadLetter, row: LedgerRow | undefined): boo
 async function findInConsumer(settings: Settings, place: Place, letter: DeadLetter): Promise<readonly Hazard[]> {
   const { as } = settings
   const { consumer, history, versions } = place
-  const { type, source, reason } = letter.item
+  const { type, source } = letter.item
   if (type === undefined) return []
 
   const receiver = as ?? letter.name
@@ -158,9 +159,10 @@ async function findInConsumer(settings: Settings, place: Place, letter: DeadLett
     if (version !== undefined && !versions.has(version)) return false
     return paged !== undefined || wrote.length > 0 || !isReplayable(consumer, receiver)
   }
+  const expired = finishersWithoutRow(settings, history, letter, rowOf(letter.name))
   const hasFinished = (name: string): boolean => {
     const row = rowOf(name)
-    return row === undefined ? name === finisherInReason(reason) : wasHandled(row) && isHarmful(row)
+    return row === undefined ? expired.includes(name) : wasHandled(row) && isHarmful(row)
   }
 
   const by = isReplay(rowOf(letter.name)) || isReplay(rowOf(receiver)) ? [] : former.filter(hasFinished)
@@ -169,6 +171,22 @@ async function findInConsumer(settings: Settings, place: Place, letter: DeadLett
     ...(by.length > 0 ? [{ kind: 'finished', receiver, by } as const] : []),
     ...(others.length > 0 ? [{ kind: 'split', others } as const] : []),
   ]
+}
+
+/**
+ * A dead letter outlives the ledger rows of the names that have finished its event. Its reason may give one. And once
+ * it is old, a missing row of another handler of its version has expired, because a dead event runs in all the others.
+ */
+function finishersWithoutRow(
+  { system }: Settings,
+  history: NameHistory,
+  { item }: DeadLetter,
+  row: LedgerRow | undefined,
+): readonly string[] {
+  const versions = item.state === 'dead' ? (historyOf(history).byVersion.get(row?.version ?? '') ?? []) : []
+  // The others may have finished many days before the last attempt, so half the retention counts as old.
+  const old = versions.filter(({ keepSeconds }) => system.clock.now() - item.since > (keepSeconds * 1000) / 2)
+  return [finisherInReason(item.reason) ?? [], subscribedHandlers(old, item.type)].flat()
 }
 
 /** Rule 1. `checkNewName` speaks for a receiver that is unknown, and `absent-handlers.ts` explains the exceptions. */
