@@ -1,4 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { redrive } from '../../../src/ops/index.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { openDeployments } from '../renames/deployments.ts'
 import { openMove } from './moving.ts'
 import { openRenaming, printed } from './renaming.ts'
 
@@ -100,4 +103,20 @@ describe('handlers move while a group is held', () => {
       expect(site.effects().sort()).toEqual(['charge a', 'charge b', 'refund c'])
     },
   )
+})
+
+it("a worker's group stays held after the worker is renamed", async () => {
+  const site = openDeployments({ runner: 'worker', first: ['book'], handler: () => ({ maxAttempts: 1 }) })
+  site.failing.add('book g1')
+  site.write('g')
+  await site.pass(MINUTE)
+  site.deploy(['d/book'])
+  site.failing.clear()
+  site.write('g')
+  await site.pass(3 * MINUTE)
+  expect(site.effects).toEqual([])
+
+  await site.operate((system) => redrive(system, { by: 'ann', select: { handler: 'c/book' }, as: 'd/book' }))
+  await site.pass(3 * MINUTE)
+  expect(site.effects).toEqual(['book g1', 'book g2'])
 })
