@@ -146,7 +146,10 @@ describe('the cost of a hold', () => {
         handlers: n === 0 ? ['c/ship'] : ['c/mail', 'c/post'],
       }))
       // `other` has finished these events in that consumer, and `post` could be its new name too.
-      await redrive({ ...system, consumers }, { ...ANN, select: { handler: 'c/bill' }, as: 'c/post', outOfOrder: true, force: true })
+      await redrive(
+        { ...system, consumers },
+        { ...ANN, select: { handler: 'c/bill' }, as: 'c/post', outOfOrder: true, force: true },
+      )
       await shop.run(MINUTE)
       expect(doneBy('post')).toContain('post 2')
     })

@@ -8,7 +8,12 @@ import { type HandlerSpec, openDeployments } from './deployments.ts'
 const BY = { by: 'ann' }
 
 /** `charge` has finished the event `k1`, and `mail` is retrying it, or has given up. Then `next` is deployed. */
-async function change(runner: (typeof RUNNERS)[number], mail: 'retries' | 'is dead', next: HandlerSpec[], options = {}) {
+async function change(
+  runner: (typeof RUNNERS)[number],
+  mail: 'retries' | 'is dead',
+  next: HandlerSpec[],
+  options = {},
+) {
   const handler = () => ({ ...options, ...(mail === 'is dead' && { maxAttempts: 1 }) })
   const site = openDeployments({ runner, first: ['charge', 'mail'], handler })
   site.failing.add('mail k1')
@@ -38,7 +43,10 @@ describe.each(RUNNERS)('an event that a former name has finished in a %s', (runn
     const site = await change(runner, 'retries', ['pay:charge'])
     const request = { ...BY, select: { all: true }, dryRun: true } as const
     const { planned, noted } = await site.operate((system) => resolveLetters(system, 'redrive', request))
-    expect({ planned, noted }).toMatchObject({ planned: 0, noted: [{ note: expect.stringContaining('c/charge has finished it') }] })
+    expect({ planned, noted }).toMatchObject({
+      planned: 0,
+      noted: [{ note: expect.stringContaining('c/charge has finished it') }],
+    })
   })
 })
 
