@@ -27,7 +27,8 @@ export const measureDefinition: Part = async (say) => {
       sideOf((data) => Defined.create({ sequence: 1, data })),
       sideOf((data) => Passed.create({ source: 'ferry', group: data.bookingId, sequence: 1, data })),
     ],
-    { rounds: 121, warmUp: 20 },
+    // An even number, so that each side runs first equally often.
+    { rounds: 80, warmUp: 20 },
   )
   return [
     {
