@@ -3,8 +3,9 @@ import { jsonText } from '../json.ts'
 import type { Comparison } from './compare.ts'
 import { declarationOf } from './declared-properties.ts'
 import { type Edit, edited, nonsense, put, remove, similar } from './edits.ts'
+import { passing, passingAnyValue } from './passing.ts'
 import { leavesIn, type Place, pathsTo, placesIn } from './places.ts'
-import { isSame, isValid, passing, passingAnyValue, type Run, run, type Trial, waitForTick } from './trial.ts'
+import { isSame, isValid, type Run, run, type Trial, waitForTick } from './trial.ts'
 
 /** A random default can seem to depend on another property by chance, but hardly this many times in a row. */
 const ROUNDS = 6

@@ -1,7 +1,7 @@
 import type { Place } from './places.ts'
 
-/** Describes the property to put at a place. Undefined removes it. */
-export type Edit = (place: Place) => PropertyDescriptor | undefined
+/** Describes the property to put at a place, whose `owner` is in a copy of the data. Undefined removes it. */
+export type Edit = (place: Place, owner: object) => PropertyDescriptor | undefined
 
 export const put = (value: unknown): PropertyDescriptor => ({ value, writable: true })
 export const remove: Edit = () => undefined
@@ -25,9 +25,10 @@ export function edited(dataText: string, places: readonly Place[], edit: Edit): 
   const ownerOf = ({ parent }: Place): object => (parent ? Object(Reflect.get(ownerOf(parent), parent.name)) : holder)
 
   for (const place of places) {
-    const property = edit(place)
-    if (property === undefined) Reflect.deleteProperty(ownerOf(place), place.name)
-    else Reflect.defineProperty(ownerOf(place), place.name, { enumerable: true, configurable: true, ...property })
+    const owner = ownerOf(place)
+    const property = edit(place, owner)
+    if (property === undefined) Reflect.deleteProperty(owner, place.name)
+    else Reflect.defineProperty(owner, place.name, { enumerable: true, configurable: true, ...property })
   }
   return holder.data
 }

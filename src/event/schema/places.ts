@@ -19,6 +19,8 @@ export const FIELD_NAME = /^[A-Za-z_]{1,40}$/
 /** In an object with more properties than this, such names count as the keys of a record. */
 const RECORD_SIZE = { fieldNames: 200, otherNames: 16 }
 
+export const rootOf = (value: unknown): Place => ({ name: 'data', value, path: 'data', column: 'data', item: 'data' })
+
 /** Returns the places of `members`, which are in the object or array at `parent`, or could be added to it. */
 export function placesAt(parent: Place, members: unknown = parent.value): Place[] {
   return Object.entries(isObject(members) ? members : {}).map(([name, value], _, { length }) => {
@@ -35,6 +37,19 @@ export const pathIn = (owner: unknown, path: string, name: string): string =>
 /** Returns a path and those around it: `data`, `data.lines` and `data.lines[3]`. */
 export const pathsTo = (path: string): string[] =>
   Array.from(path.matchAll(/[.[]|$/g), ({ index }) => path.slice(0, index))
+
+/** Returns the places around a place, from its owner to the root. */
+export const ownersOf = ({ parent }: Place): Place[] => (parent ? [parent, ...ownersOf(parent)] : [])
+
+export const isProperty = ({ parent }: Place): boolean => parent !== undefined && !Array.isArray(parent.value)
+
+/** Leaves out the places that are among `others`, or inside one of them. */
+export function outside(places: Place[], others: Place[]): Place[] {
+  if (others.length === 0) return places
+  const paths = new Set(others.map(({ path }) => path))
+  const isInside = (place?: Place): boolean => place !== undefined && (paths.has(place.path) || isInside(place.parent))
+  return places.filter((place) => !isInside(place))
+}
 
 export const placesIn = (place: Place): Place[] => placesAt(place).flatMap((member) => [member, ...placesIn(member)])
 

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { LAST_RELEASE, load, type Untyped } from '../../support/project/released.ts'
+import { camelCase, generatedSchema, type Spelling } from '../../support/setups/generated-schema.ts'
 import type { Figure, Part } from './figure.ts'
 import { compare, interleave, type RoundsOptions, type Side } from './rounds.ts'
 
@@ -93,7 +94,46 @@ export const measureSchema: Part = async (say) => {
       bound: { atMost: 12 },
     })
   }
+
+  say('a schema as SDK generators make them')
+  figures.push(...(await generatedFigures(main, released, 'Generated', camelCase, { atMost: 10 })))
+  figures.push(...(await generatedFigures(main, released, 'NewNames', (name) => `new_${name}`)))
   return figures
+}
+
+/** Measures a write with a schema that renames 80 fields: its runs, and its CPU against one run and the last release. */
+async function generatedFigures(
+  main: Untyped,
+  released: Untyped,
+  key: string,
+  spell: Spelling,
+  bound?: Figure['bound'],
+): Promise<Figure[]> {
+  const { schema, data } = generatedSchema(spell)
+  const label = `transact with a generated schema that turns user_id into ${spell('user_id')}`
+  const writes = 10
+  const text = JSON.stringify(data)
+  const validations: Side = {
+    prepare: () => async () => {
+      for (let n = 0; n < writes; n++) await schema['~standard'].validate(JSON.parse(text))
+    },
+  }
+
+  let runs = 0
+  const validate = (value: unknown) => {
+    runs += 1
+    return schema['~standard'].validate(value)
+  }
+  await (await writerOf(main, { '~standard': { ...schema['~standard'], validate } }, data, 1).prepare())()
+
+  const ours = writerOf(main, schema, data, writes)
+  const againstOne = await ratioOf(ours, validations, writes)
+  const againstReleased = await ratioOf(ours, writerOf(released, schema, data, writes), writes)
+  return [
+    { key: `schema${key}Runs`, label: `${label}, runs of the schema`, value: runs, ...(bound && { bound }) },
+    { key: `schema${key}`, label: `${label}, against one validation`, ...againstOne },
+    { key: `schema${key}Released`, label: `${label}, against ${LAST_RELEASE}`, ...againstReleased },
+  ]
 }
 
 async function ratioOf(
@@ -107,16 +147,19 @@ async function ratioOf(
 }
 
 function sideOf(api: Untyped, { schema, change = (one) => one }: Kind, size: Size): Side {
-  const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const outbox = api.createOutbox({ tableName: 'outbox', region: 'us-east-1', logger })
-  const { create } = api.defineEvent({ type: 'order.placed', ...(schema && { schema }) })
   const lines = Array.from({ length: size.lines }, (_, n) =>
     change({ sku: `sku-${n * 7919}`, n, note: `a note about line ${n}` }),
   )
-  const data = { id: 'o-1', email: 'ada@example.com', lines }
+  return writerOf(api, schema, { id: 'o-1', email: 'ada@example.com', lines }, size.writes)
+}
+
+function writerOf(api: Untyped, schema: object | undefined, data: unknown, writes: number): Side {
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const outbox = api.createOutbox({ tableName: 'outbox', region: 'us-east-1', logger })
+  const { create } = api.defineEvent({ type: 'order.placed', ...(schema && { schema }) })
   return {
     prepare: () => async () => {
-      for (let n = 0; n < size.writes; n++)
+      for (let n = 0; n < writes; n++)
         await outbox.transact({ events: [create({ source: 'shop', key: `k${n}`, data })], send: async () => {} })
     },
   }

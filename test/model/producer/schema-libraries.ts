@@ -12,7 +12,7 @@ type Transform = (value: unknown) => unknown
 
 /** How a library spells each part of a shape. */
 type Library<Part> = {
-  readonly leaves: Readonly<Record<Leaf | 'left' | 'right', Part>>
+  readonly leaves: Readonly<Record<Leaf | 'left' | 'right' | 'null', Part>>
   readonly object: (fields: Record<string, Part>) => Part
   readonly list: (item: Part) => Part
   readonly record: (item: Part) => Part
@@ -31,6 +31,8 @@ function build<Part>(library: Library<Part>, shape: Shape): Part {
       return library[shape.kind](part(shape.item))
     case 'union':
       return library.union(part(shape.left), part(shape.right))
+    case 'nullable':
+      return library.union(part(shape.inner), library.leaves.null)
     case 'before':
     case 'after':
       return library[shape.kind](part(shape.inner), CHANGES[shape.change])
@@ -40,8 +42,10 @@ function build<Part>(library: Library<Part>, shape: Shape): Part {
 }
 
 const toDate = (text: unknown): Date => new Date(String(text))
+const toCents = (euros: unknown): number => Number(euros) * 100
 const newId = (): string => randomUUID()
 
+const zodLenient = z.enum(['up', 'down']).optional().catch(undefined)
 const ZOD: Library<z.ZodType> = {
   leaves: {
     text: z.string(),
@@ -53,6 +57,19 @@ const ZOD: Library<z.ZodType> = {
     count: z.number().default(COUNT),
     id: z.string().default(newId),
     fallback: z.number().catch(FALLBACK),
+    uuid: z.uuid(),
+    cents: z.number().default(2).transform(toCents),
+    orEmpty: z
+      .array(z.string())
+      .optional()
+      .transform((all) => all ?? []),
+    orNull: z
+      .string()
+      .nullish()
+      .transform((text) => text ?? null),
+    lenient: zodLenient,
+    kiosk: zodLenient,
+    null: z.null(),
     left: z.literal('left'),
     right: z.literal('right'),
   },
@@ -64,6 +81,7 @@ const ZOD: Library<z.ZodType> = {
   after: (inner, change) => inner.transform(change),
 }
 
+const valibotLenient = v.fallback(v.optional(v.picklist(['up', 'down'])), undefined)
 const VALIBOT: Library<v.GenericSchema> = {
   leaves: {
     text: v.string(),
@@ -78,6 +96,22 @@ const VALIBOT: Library<v.GenericSchema> = {
     count: v.optional(v.number(), COUNT),
     id: v.optional(v.string(), newId),
     fallback: v.fallback(v.number(), FALLBACK),
+    uuid: v.pipe(v.string(), v.uuid()),
+    cents: v.pipe(
+      v.optional(v.number(), 2),
+      v.transform((euros) => toCents(euros)),
+    ),
+    orEmpty: v.pipe(
+      v.optional(v.array(v.string()), () => undefined),
+      v.transform((all) => all ?? []),
+    ),
+    orNull: v.pipe(
+      v.nullish(v.string(), () => undefined),
+      v.transform((text) => text ?? null),
+    ),
+    lenient: valibotLenient,
+    kiosk: valibotLenient,
+    null: v.null(),
     left: v.literal('left'),
     right: v.literal('right'),
   },
@@ -90,6 +124,7 @@ const VALIBOT: Library<v.GenericSchema> = {
 }
 
 const ark = (definition: unknown): Type => type.raw(definition) as Type
+const arkLenient = [type('unknown').pipe((value) => (value === 'up' || value === 'down' ? value : undefined)), '?']
 const ARKTYPE: Library<unknown> = {
   leaves: {
     text: 'string',
@@ -101,6 +136,13 @@ const ARKTYPE: Library<unknown> = {
     count: `number = ${COUNT}`,
     id: ['string', '=', newId],
     fallback: type('unknown').pipe((value) => (typeof value === 'number' ? value : FALLBACK)),
+    uuid: 'string.uuid',
+    cents: [type('number').pipe(toCents), '=', 2],
+    orEmpty: [type('string[] | null').pipe((all) => all ?? []), '=', null],
+    orNull: [type('string | null | false').pipe((text) => text || null), '=', false],
+    lenient: arkLenient,
+    kiosk: arkLenient,
+    null: 'null',
     left: "'left'",
     right: "'right'",
   },
@@ -115,6 +157,11 @@ const ARKTYPE: Library<unknown> = {
 type Codec = Schema.Codec<unknown>
 const decoding = (from: Codec, to: Codec, change: Transform): Codec =>
   from.pipe(Schema.decodeTo(to, { decode: SchemaGetter.transform(change), encode: SchemaGetter.passthrough() }))
+const orElse = (from: Codec, given: unknown, change: Transform): Codec =>
+  decoding(from, Schema.Unknown, change).pipe(Schema.withDecodingDefaultKey(Effect.succeed(given)))
+const effectLenient = Schema.optionalKey(Schema.Literals(['up', 'down'])).pipe(
+  Schema.catchDecoding(() => Effect.succeedNone),
+)
 const EFFECT: Library<Codec> = {
   leaves: {
     text: Schema.String,
@@ -126,6 +173,15 @@ const EFFECT: Library<Codec> = {
     count: Schema.Number.pipe(Schema.withDecodingDefaultKey(Effect.succeed(COUNT))),
     id: Schema.String.pipe(Schema.withDecodingDefaultKey(Effect.sync(newId))),
     fallback: Schema.Number.pipe(Schema.catchDecoding(() => Effect.succeedSome(FALLBACK))),
+    uuid: Schema.String.check(Schema.isUUID()),
+    cents: orElse(Schema.Number, 2, toCents),
+    orEmpty: orElse(Schema.NullOr(Schema.Array(Schema.String)), null, (all) => all ?? []),
+    orNull: orElse(Schema.NullOr(Schema.String), '', (text) => text || null),
+    lenient: effectLenient,
+    kiosk: Schema.optional(Schema.Literals(['up', 'down'])).pipe(
+      Schema.catchDecoding(() => Effect.succeedSome(undefined)),
+    ),
+    null: Schema.Null,
     left: Schema.Literal('left'),
     right: Schema.Literal('right'),
   },

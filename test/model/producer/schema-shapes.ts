@@ -2,8 +2,14 @@ import * as fc from 'fast-check'
 
 export type Properties = Record<string, unknown>
 
-/** `count` has a constant default, `id` a generated one, and `fallback` replaces an invalid number. */
-export type Leaf = 'text' | 'trimmed' | 'date' | 'choice' | 'optional' | 'unknown' | 'count' | 'id' | 'fallback'
+/**
+ * `count` has a constant default, `id` a generated one, and `cents` one before a transform. `orEmpty` and `orNull` have
+ * `?? []` and `?? null`. `fallback` replaces an invalid number. `lenient` and `kiosk` turn an invalid choice into no
+ * value, and only `kiosk` is given one.
+ */
+export type Leaf =
+  | ('text' | 'trimmed' | 'date' | 'uuid' | 'choice' | 'optional' | 'unknown')
+  | ('count' | 'id' | 'cents' | 'orEmpty' | 'orNull' | 'fallback' | 'lenient' | 'kiosk')
 export type Fields = Readonly<Record<string, Shape>>
 
 /** A schema in no library's words. The two sides of a union are objects whose `kind` is `left` or `right`. */
@@ -11,6 +17,7 @@ export type Shape =
   | { readonly kind: Leaf | 'left' | 'right' }
   | { readonly kind: 'object'; readonly fields: Fields }
   | { readonly kind: 'list' | 'record'; readonly item: Shape }
+  | { readonly kind: 'nullable'; readonly inner: Shape }
   | { readonly kind: 'union'; readonly left: Shape; readonly right: Shape }
   | { readonly kind: 'before' | 'after'; readonly change: Change; readonly inner: Shape }
 
@@ -45,6 +52,7 @@ export const CHANGES = {
   instance: ofObject((all) => new Instance(all)),
   copy: (value: unknown) => JSON.parse(JSON.stringify(value ?? null)),
   lowerCase: renamed((name) => name.toLowerCase()),
+  upperCase: renamed((name) => name.toUpperCase()),
   rename: renamed((name) => `new_${name}`),
   wrap: (all: unknown) => ({ all }),
   addToken: ofObject((all) => ({ ...all, token: 'SECRET' })),
@@ -73,7 +81,16 @@ function shapes(mix: Mix, depth: number): fc.Arbitrary<Shape> {
       })
   }
 
-  const object = changed(fields.map(objectOf), ['instance', 'copy', 'lowerCase', 'rename', 'wrap', 'addToken', 'hide'])
+  const object = changed(fields.map(objectOf), [
+    'instance',
+    'copy',
+    'lowerCase',
+    'upperCase',
+    'rename',
+    'wrap',
+    'addToken',
+    'hide',
+  ])
   const twins = fields.map(objectOf).map((one) => objectOf({ a: one, b: one }))
   const union = fc.tuple(fields, fields).map(
     ([left, right]): Shape => ({
@@ -98,12 +115,18 @@ const VALUES: Readonly<Record<Leaf | 'left' | 'right', readonly unknown[]>> = {
   text: ['tea', 'jam', ''],
   trimmed: [' tea ', 'jam'],
   date: ['2026-01-15T08:00:00.000Z'],
+  uuid: ['0b6f3c1e-5a52-4c0e-9d57-6f1f0c2a7b11', '7d1e9a40-33c8-4b7a-8e02-b5a4d9c6e322'],
   choice: ['up', 'down'],
   optional: [undefined, 'tea', 'card'],
   unknown: ['nuts', 0, null, { allergy: 'nuts' }, [true]],
   count: [undefined, 0, COUNT],
   id: [undefined, 'id-1'],
+  cents: [undefined, 0, 5],
+  orEmpty: [undefined, [], ['tea']],
+  orNull: [undefined, null, 'tea'],
   fallback: [FALLBACK, 0, COUNT],
+  lenient: [undefined, 'up'],
+  kiosk: [undefined, 'up', 'kiosk'],
   left: ['left'],
   right: ['right'],
 }
@@ -125,6 +148,8 @@ function dataOf(shape: Shape, mix: Mix): fc.Arbitrary<unknown> {
       return fc.dictionary(fc.constantFrom('ada', 'bob'), dataOf(shape.item, mix), { noNullPrototype: true })
     case 'union':
       return fc.oneof(dataOf(shape.left, mix), dataOf(shape.right, mix))
+    case 'nullable':
+      return dataOf(shape.inner, mix)
     case 'before':
     case 'after':
       return dataOf(shape.inner, mix).map((data) =>
@@ -138,4 +163,25 @@ function dataOf(shape: Shape, mix: Mix): fc.Arbitrary<unknown> {
 /** A schema, and valid JSON data for it. */
 export function cases(mix: Mix): fc.Arbitrary<readonly [Shape, unknown]> {
   return shapes(mix, 1).chain((shape) => fc.tuple(fc.constant(shape), dataOf(shape, mix).map(CHANGES.copy)))
+}
+
+/**
+ * A long list of a plain union inside another one. Only the left side declares `pin`, and renames it. With `hasStray`,
+ * one item of the right side has it too.
+ */
+export function longUnions(mix: Mix, hasStray: boolean): fc.Arbitrary<readonly [Shape, unknown]> {
+  const leaf = fc.constantFrom(...mix.leaves).map((kind): Shape => ({ kind }))
+  const fields = fc.dictionary(fc.constantFrom('a', 'b'), leaf, { noNullPrototype: true })
+  const pins = fc.constantFrom<Leaf>('uuid', 'choice', 'text')
+
+  return fc.tuple(fields, fields, pins, fc.constantFrom(...mix.changes)).chain(([ofLeft, ofRight, pin, change]) => {
+    const inner: Shape = { kind: 'object', fields: { ...ofLeft, pin: { kind: pin }, kind: { kind: 'left' } } }
+    const right: Shape = { kind: 'object', fields: { ...ofRight, kind: { kind: 'right' } } }
+    const item: Shape = { kind: 'union', left: { kind: 'after', change, inner }, right }
+    const shape: Shape = { kind: 'nullable', inner: { kind: 'list', item } }
+
+    const last = dataOf(right, mix).map((one) => ({ ...Object(one), ...(hasStray && { pin: VALUES[pin][0] }) }))
+    const items = fc.tuple(fc.array(dataOf(item, mix), { minLength: 20, maxLength: 24 }), last)
+    return items.map(([first, one]) => [shape, CHANGES.copy([...first, one])] as const)
+  })
 }

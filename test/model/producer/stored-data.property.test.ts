@@ -2,12 +2,22 @@ import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type StandardSchema, validateData } from '../../../src/event/define-event.ts'
 import { storedOrRefused } from '../../support/setups/stored-event.ts'
-import { runs } from '../runs.ts'
+import { runs, TRIES_ALL } from '../runs.ts'
 import { LIBRARIES } from './schema-libraries.ts'
-import { COUNT, cases, type Leaf, Masked, type Mix, mapValues, type Properties, type Shape } from './schema-shapes.ts'
+import {
+  COUNT,
+  cases,
+  type Leaf,
+  longUnions,
+  Masked,
+  type Mix,
+  mapValues,
+  type Properties,
+  type Shape,
+} from './schema-shapes.ts'
 
 const LEAVES: readonly Leaf[] = ['text', 'trimmed', 'date', 'choice', 'optional', 'unknown', 'count', 'fallback']
-const RESHAPINGS = ['lowerCase', 'rename', 'wrap', 'addToken', 'filter', 'sort'] as const
+const RESHAPINGS = ['lowerCase', 'upperCase', 'rename', 'wrap', 'addToken', 'filter', 'sort'] as const
 
 const EVERYDAY: Mix = { leaves: [...LEAVES, 'id'], changes: ['instance'], isMessy: true }
 const COPYING: Mix = { ...EVERYDAY, changes: ['copy'] }
@@ -16,7 +26,16 @@ const RESHAPING: Mix = {
   changes: RESHAPINGS,
   isMessy: false,
 }
-const HOSTILE: Mix = { ...EVERYDAY, changes: ['instance', 'copy', ...RESHAPINGS, 'bReplacesA', 'hide'] }
+const FILLING: Mix = { ...EVERYDAY, leaves: [...LEAVES, 'cents', 'orEmpty', 'orNull', 'lenient'] }
+const RENAMING: Mix = { ...FILLING, changes: ['instance', 'lowerCase', 'upperCase', 'rename', 'wrap', 'addToken'] }
+const BRANCHING: Mix = { ...RESHAPING, changes: ['upperCase', 'rename'] }
+const HOSTILE: Mix = {
+  leaves: [...FILLING.leaves, 'id', 'kiosk'],
+  changes: ['instance', 'copy', ...RESHAPINGS, 'bReplacesA', 'hide'],
+  isMessy: true,
+}
+
+const DEFAULTS: Readonly<Properties> = { count: COUNT, orEmpty: [], orNull: null }
 
 /**
  * Returns what a reader without the schema must find: each declared value as it was given, and nothing else except a
@@ -35,6 +54,8 @@ function expected(shape: Shape, given: unknown, stored: unknown, needsDefaults: 
       return Object.fromEntries(Object.keys(Object(given)).map((name) => [name, member(shape.item, name)]))
     case 'union':
       return expected(Object(given).kind === 'left' ? shape.left : shape.right, given, stored, needsDefaults)
+    case 'nullable':
+      return expected(shape.inner, given, stored, needsDefaults)
     case 'before':
     case 'after':
       return expected(
@@ -46,7 +67,7 @@ function expected(shape: Shape, given: unknown, stored: unknown, needsDefaults: 
     default:
       if (given !== undefined || (stored === undefined && !needsDefaults)) return given
       if (shape.kind === 'id') return expect.stringMatching(/^[0-9a-f-]{36}$/)
-      return shape.kind === 'count' ? COUNT : undefined
+      return DEFAULTS[shape.kind]
   }
 }
 
@@ -66,11 +87,16 @@ function revealed(value: unknown, isMasked = false): unknown {
 }
 
 /** Checks each write that is not refused, and returns the share of the refused ones. */
-async function refusedShare(build: (shape: Shape) => StandardSchema, mix: Mix, count: number): Promise<number> {
+async function refusedShare(
+  build: (shape: Shape) => StandardSchema,
+  mix: Mix,
+  count: number,
+  all = cases(mix),
+): Promise<number> {
   const options = runs(count)
   let refused = 0
 
-  const property = fc.asyncProperty(cases(mix), async ([shape, data]) => {
+  const property = fc.asyncProperty(all, async ([shape, data]) => {
     const schema = build(shape)
     const outputs: unknown[] = []
     const validate = async (value: unknown) => {
@@ -109,6 +135,19 @@ describe.each([
 
   it('a schema that reshapes stores clean data as given, and refuses less than 1 %', async () => {
     expect(await refusedShare(build, RESHAPING, count)).toBeLessThan(0.01)
+  })
+
+  it('a schema that fills in or renames stores no extra property, and refuses less than 5 %', async () => {
+    for (const mix of [FILLING, RENAMING]) {
+      const share = await refusedShare(build, mix, count)
+      // In a sample, a single refusal can be more than that.
+      if (TRIES_ALL) expect(share).toBeLessThan(0.05)
+    }
+  })
+
+  it('a long list of a plain union stores clean items, and no property that only another branch declares', async () => {
+    expect(await refusedShare(build, BRANCHING, count / 10, longUnions(BRANCHING, false))).toBe(0)
+    await refusedShare(build, BRANCHING, count / 10, longUnions(BRANCHING, true))
   })
 
   it('any schema stores nothing false, all that was declared and nothing stripped, or refuses', async () => {

@@ -164,6 +164,8 @@ describe('a property that the schema strips', () => {
     ['Zod', user],
     ['a transform that unsets it', user.transform((all) => ({ ...all, passwordHash: undefined }))],
     ['a `preprocess` that reads everything', z.preprocess((all) => structuredClone(all), user)],
+    ['a transform that renames', user.transform(({ id, cards }) => ({ userId: id, list: cards }))],
+    ['a transform that adds a token', user.transform((all) => ({ ...all, token: 'SECRET' }))],
     ['an async refinement', user.refine(async () => true)],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
@@ -172,9 +174,6 @@ describe('a property that the schema strips', () => {
   })
 
   it.each<[string, StandardSchema]>([
-    ['a transform that renames', user.transform(({ id, cards }) => ({ userId: id, list: cards }))],
-    ['a transform to a string', user.transform((all) => JSON.stringify(all))],
-    ['a transform that adds a token', user.transform((all) => ({ ...all, token: 'SECRET' }))],
     ['a transform that overwrites it', user.transform((all) => ({ ...all, passwordHash: '***' }))],
     ['a transform that sets it to null', user.transform((all) => ({ ...all, passwordHash: null }))],
     [
@@ -194,6 +193,12 @@ describe('a property that the schema strips', () => {
     }
   })
 
+  it('is refused in a list that a transform turns into text', async () => {
+    const schema = user.transform((all) => JSON.stringify(all))
+    await expect(write([typed(schema, data)])).rejects.toThrow('ignores or replaces data[…][…].cvc, ')
+    expect((await write([typed(schema, { ...declared, passwordHash: 'SECRET' })])).stored).toEqual(declared)
+  })
+
   it('is refused in one item of an array, although another item needs it', async () => {
     const card = z.object({ kind: z.literal('card'), pin: z.string() }).transform(({ pin }) => ({ code: pin }))
     const schema = z.array(z.union([card, z.object({ kind: z.literal('cash') })]))
@@ -203,15 +208,17 @@ describe('a property that the schema strips', () => {
     expect(stored).toEqual([needed, { kind: 'cash' }])
   })
 
-  it('is refused if a transform gives its name to another property', async () => {
+  it('is not stored if a transform gives its name to another property', async () => {
     const line = z
       .object({ user_id: z.string(), at: z.coerce.date() })
       .transform(({ user_id, at }) => ({ id: user_id, at }))
     const needed = { user_id: 'u-1', at: '2027-01-15' }
     const schema = z.object({ lines: z.array(line) })
-    for (const id of ['SECRET', { pin: 'SECRET' }])
-      await expect(write([typed(schema, { lines: [{ ...needed, id }] })])).rejects.toThrow('ignores or replaces')
-    expect((await write([typed(schema, { lines: [needed] })])).stored).toEqual({ lines: [needed] })
+    await expect(write([typed(schema, { lines: [{ ...needed, id: 'SECRET' }] })])).rejects.toThrow(
+      'ignores or replaces',
+    )
+    for (const given of [needed, { ...needed, id: { pin: 'SECRET' } }])
+      expect((await write([typed(schema, { lines: [given] })])).stored).toEqual({ lines: [needed] })
   })
 
   it('is refused if a `preprocess` has copied it, and gives its name to another property', async () => {
@@ -287,7 +294,7 @@ describe('a property that the schema strips', () => {
   })
 
   it('is not named in the error if its name may be customer data', async () => {
-    const schema = z.object({ id: z.number() }).transform(({ id }) => [id])
+    const schema = z.looseObject({ id: z.number() }).transform(({ id }) => [id])
     await expect(write([typed(schema, { id: 1, cus_4711: 1, 'a."b': 1 })])).rejects.toThrow(
       'ignores or replaces data[…], ',
     )
