@@ -25,7 +25,8 @@ export async function findUnused(trial: Trial, findings: Findings): Promise<Plac
 
   // An equal output proves nothing if a value may be hidden in it, or may have become a default.
   const values = new Set([...defaults, ...paired.added].map(({ value }) => likenessOf(value, isReshaped)))
-  const isInDoubt = canHide(paired.replacements) || unused.some(({ value }) => values.has(likenessOf(value, isReshaped)))
+  const isInDoubt =
+    canHide(paired.replacements) || unused.some(({ value }) => values.has(likenessOf(value, isReshaped)))
   return outside(unused, isInDoubt ? read : await findDeclared(trial, read, findings))
 }
 

@@ -14,6 +14,7 @@ type Change = (all: Properties) => unknown
 type Codec = Schema.Codec<unknown>
 
 const ignores = (path: string) => expect.stringContaining(`its schema ignores or replaces ${path}, which`)
+const copy = (all: unknown): unknown => structuredClone(all)
 const renaming =
   (spell: (name: string) => string): Change =>
   (all) =>
@@ -84,7 +85,7 @@ describe('an extra property beside a field that the schema fills in', () => {
       'a URL beside it',
       z.object({ id: id.transform((text) => new URL(text)), x: z.number().default(2).transform(toCents) }),
     ],
-    ['a copy before it', z.preprocess(structuredClone, z.object({ id, x: z.number().default(2).transform(toCents) }))],
+    ['a copy before it', z.preprocess(copy, z.object({ id, x: z.number().default(2).transform(toCents) }))],
   ])('is stripped whether or not that field is given, with %s', async (_, schema) => {
     for (const clean of [{ id: 'a:b', x: 5 }, { id: 'a:b' }]) {
       const control = await storedEvent(schema, clean)
@@ -208,12 +209,13 @@ describe('a fallback to no value', () => {
     kind: Schema.Literal('order'),
     channel: Schema.optionalKey(Schema.Literal('web')).pipe(Schema.catchDecoding(() => Effect.succeedNone)),
   })
-  const defined: Change = (all) => Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
+  const defined = (all: Properties): Properties =>
+    Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 
   it.each<[string, StandardSchema]>([
     ['Zod', zod],
     ['Zod in a plain union', z.union([z.string(), zod])],
-    ['Zod behind a copy', z.preprocess(structuredClone, zod)],
+    ['Zod behind a copy', z.preprocess(copy, zod)],
     ['Zod and a new name', zod.transform(({ kind, channel }) => ({ kind, via: channel })).or(z.null())],
     ['Zod without undefined values', zod.transform(defined)],
     [
