@@ -140,7 +140,7 @@ it('`map` lists event types and handlers from source files alone, without callin
     file(
       'ship.mjs',
       `import { createConsumer, on } from ${entry}
-      export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.*'], 'ship', () => {})] })
+      export const handler = createConsumer({ name: 'shipping', handlers: [on(['a', 'c.>'], 'ship', () => {})] })
       export const other = createConsumer({ name: 'other', handlers: [on('a', 'run', () => {})] })`,
     ),
     // Imitates a custom consumer, by setting the global flag that `createLedger` sets.
@@ -153,10 +153,10 @@ it('`map` lists event types and handlers from source files alone, without callin
     'a | from any source | pay/charge',
     'a | from any source | shipping/ship',
     'b | not sent | pay (ignores it)',
-    "'c.*' | from any source | shipping/ship",
+    "'c.>' | from any source | shipping/ship",
   ])
   expect(rowsIn(out)).toContain('(any other) | all types from any source | own (handler not known)')
-  expect(out).toContain('"c.*" looks like a pattern')
+  expect(out).toContain('"c.>" looks like a pattern')
   expect(out).toMatch(/Not checked: whether other functions of\s\S+ship\.mjs\sare\sconsumers/)
 
   const one = await runCommand(['map', 'typo', files[0] ?? '', '--json'])

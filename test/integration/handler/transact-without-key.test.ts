@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { createLedger, type HandlerContext, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import type { Outbox } from '../../../src/index.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
+import { createManualClock } from '../../../src/testing/clocks.ts'
 import { DAY, HOUR } from '../../support/durations.ts'
 import { asks, unanswered } from '../../support/faults/wire.ts'
 import { ANN, openWiredShop } from '../../support/setups/wired-shop.ts'
@@ -11,6 +12,7 @@ type Handle = (outbox: Outbox, ctx: HandlerContext) => unknown
 
 const CREDIT = { source: 'wallets', type: 'wallet.credited', data: {} }
 const KEYED = { ...CREDIT, type: 'wallet.opened', key: 'k' }
+const TOMORROW = createManualClock().now() + DAY
 const ADVICE = expect.stringMatching(/ctx\.commit.*ctx\.idempotencyKey.*random key\.$/)
 const credit = (outbox: Outbox) => outbox.transact({ events: [CREDIT] })
 
@@ -32,7 +34,7 @@ async function play(handle: Handle, prepare: (shop: ReturnType<typeof openWiredS
 
 describe('a `transact` that a retry of its handler would write again', () => {
   const REFUSED = { runs: 1, credits: 0, reasons: [ADVICE] }
-  const timer = { ...KEYED, key: undefined, timer: 'due', deliverAt: Date.now() + DAY }
+  const timer = { ...KEYED, key: undefined, timer: 'due', deliverAt: TOMORROW }
   const Put = { TableName: 'credits', Item: { id: { S: '1' } }, ConditionExpression: 'attribute_not_exists(id)' }
 
   it.each<[string, Parameters<Outbox['transact']>[0]]>([
@@ -104,7 +106,7 @@ describe('a `transact` in a handler is allowed', () => {
     ],
     [
       'with only a timer',
-      (outbox) => outbox.transact({ events: [{ ...KEYED, key: undefined, timer: 't', deliverAt: Date.now() + DAY }] }),
+      (outbox) => outbox.transact({ events: [{ ...KEYED, key: undefined, timer: 't', deliverAt: TOMORROW }] }),
       0,
     ],
     ['without an event', (outbox) => outbox.transact({ cancels: [{ source: 'shop', timer: 'due' }] }), 0],

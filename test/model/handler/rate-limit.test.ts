@@ -269,7 +269,8 @@ describe('a rate-limited handler', () => {
   })
 
   it('postpones events while IAM denies updates to the rate limit counter in DynamoDB', async () => {
-    const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
+    // The first two updates store the manifest and the list of versions.
+    const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 2, 1e6)] })
     await site.pass(MINUTE)
     expect(site.runs).toMatchObject([])
     expect(site.rows()).toMatchObject([{ attempts: 0, failure: expect.stringContaining('AccessDenied') }])
