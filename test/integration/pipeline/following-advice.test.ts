@@ -4,6 +4,7 @@ import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type HandleFunction, on } from '../../../src/consumer/index.ts'
 import { createOutbox, type DocumentWrite, type NewEvent } from '../../../src/index.ts'
+import { redrive } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { testClock } from '../../support/clock.ts'
@@ -245,6 +246,8 @@ describe('a handler that follows the advice', () => {
 
     await consume(inPages)
     await outbox.transact(asked)
+    await aws.idle()
+    await redrive(aws.system(), { select: { all: true }, by: 'ann' })
     await aws.advanceTime(HOUR)
 
     await expect(inPages.mock.results[0]?.value).rejects.toThrow('a one-time call only if ctx.cursor is undefined')
@@ -254,27 +257,25 @@ describe('a handler that follows the advice', () => {
 
   it('retries its email and writes once, with ctx.commit as its last step', async () => {
     const { aws, outbox, consume, credit, balances, received } = await openBank()
-    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
     const handle = vi.fn<HandleFunction>(() =>
       outbox.transact({ writes: [credit('a')], events: [event({ data: 'a' })] }),
     )
     await consume(handle)
     await outbox.transact(asked)
     await aws.idle()
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining("call it once, as the handler's last step"))
+    await expect(handle.mock.results[0]?.value).rejects.toThrow('Pass its items and events to `ctx.commit`')
 
     const sendEmail = vi.fn().mockRejectedValueOnce(new Error('Unavailable'))
     handle.mockImplementation(async (_, ctx) => {
       await sendEmail()
-      await ctx.commit([credit('b')], { events: [event({ data: 'b' })] })
+      await ctx.commit([credit('a')], { events: [event({ data: 'a' })] })
     })
-    await outbox.transact(asked)
+    await redrive(aws.system(), { select: { all: true }, by: 'ann' })
     await aws.advanceTime(HOUR)
 
     expect(sendEmail).toHaveBeenCalledTimes(2)
-    expect(await balances()).toEqual({ a: 100, b: 100 })
-    expect(received).toEqual(['a', 'b'])
+    expect(await balances()).toEqual({ a: 100 })
+    expect(received).toEqual(['a'])
   })
 
   it('has its follow-up event handled in an app with only workers', async () => {
