@@ -3,7 +3,7 @@ import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
 import type { Part } from './figure.ts'
 import { compare, interleave, type Side } from './rounds.ts'
 
-const WRITES = 200
+const WRITES = 25
 
 /**
  * Compares the CPU of `transact` for a definition that has `source` and `group`, and for passing both to `create`. Each
@@ -27,15 +27,14 @@ export const measureDefinition: Part = async (say) => {
       sideOf((data) => Defined.create({ sequence: 1, data })),
       sideOf((data) => Passed.create({ source: 'ferry', group: data.bookingId, sequence: 1, data })),
     ],
-    // An even number, so that each side runs first equally often.
-    { rounds: 80, warmUp: 20 },
+    { rounds: 500, warmUp: 200, isShort: true },
   )
   return [
     {
       key: 'definitionVsPassed',
       label: "transact with a definition's source and group, against passing both",
       ...compare({ unit: 'µs', of: ({ cpu }) => (cpu * 1e6) / WRITES }, defined, passed),
-      bound: { atMost: 1.05 },
+      bound: { atMost: 1.03 },
     },
   ]
 }

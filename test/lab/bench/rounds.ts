@@ -18,27 +18,30 @@ export type RoundsOptions = {
   readonly rounds: number
   /** Rounds before those that are not counted. */
   readonly warmUp: number
+  /** Skips the garbage collection before each side. For many short rounds, most of which meet no collection anyway. */
+  readonly isShort?: boolean
 }
 
 /**
  * Runs the sides one after the other, and in reverse order in every second round. So other work on the machine affects
  * all of them equally. Returns the samples of each side, by round.
  */
-export async function interleave(sides: readonly Side[], { rounds, warmUp }: RoundsOptions): Promise<Sample[][]> {
+export async function interleave(sides: readonly Side[], options: RoundsOptions): Promise<Sample[][]> {
+  const { rounds, warmUp, isShort = false } = options
   const all = sides.map((side) => ({ side, samples: [] as Sample[] }))
   for (let round = -warmUp; round < rounds; round += 1) {
     for (const { side, samples } of round % 2 === 0 ? all : all.toReversed()) {
-      const sample = await measure(side)
+      const sample = await measure(side, isShort)
       if (round >= 0) samples.push(sample)
     }
   }
   return all.map(({ samples }) => samples)
 }
 
-async function measure({ prepare, verify }: Side): Promise<Sample> {
+async function measure({ prepare, verify }: Side, isShort: boolean): Promise<Sample> {
   const work = await prepare()
   // Collect the garbage of the side before, so that this side does not pay for it.
-  globalThis.gc?.()
+  if (!isShort) globalThis.gc?.()
   const before = process.cpuUsage()
   const started = performance.now()
   await work()
