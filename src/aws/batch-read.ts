@@ -7,9 +7,8 @@ import type { AttributeItem } from './marshal.ts'
 
 /** The maximum number of keys in one `BatchGetItem` request. */
 export const KEYS_PER_READ = 100
-/** A healthy table can end a response at 1 MB, which always holds this many items. Fewer mean that it is throttled. */
-const MIN_HEALTHY_KEYS = 2
-const MAX_THROTTLED_READS = 6
+/** After this many responses in a row without a processed key, a read gives up. */
+const MAX_EMPTY_RESPONSES = 6
 
 /** Receives the items of one response, and the keys that it has left unprocessed. */
 export type OnBatchResponse = (items: readonly AttributeItem[], unprocessed: readonly AttributeItem[]) => void
@@ -19,34 +18,34 @@ type Reader = {
   readonly tableName: string
   readonly clock: Clock
   readonly signal?: AbortSignal
-  /** The maximum number of requests for one batch of keys, even if each of them makes progress. */
-  readonly maxReads?: number
   readonly onResponse?: OnBatchResponse | undefined
 }
 
 /**
- * Reads items with `BatchGetItem`, and returns the items that exist, in any order. The keys must be unique. Rejects
- * with `UNAVAILABLE` after six throttled responses for one batch, and with the AWS SDK's error if a request fails.
+ * Reads items with `BatchGetItem`, and returns the items that exist, in any order. The keys must be unique.
+ *
+ * DynamoDB leaves keys unprocessed when it throttles them, but also when a response reaches 1 MB. So a read goes on as
+ * long as it makes progress, and a caller with a deadline passes a signal or stops waiting. Rejects with `UNAVAILABLE`
+ * after six responses in a row without progress, and with the AWS SDK's error if a request fails.
  */
 export async function batchRead(
   reader: Reader,
   keys: readonly AttributeItem[],
   settings: Omit<KeysAndAttributes, 'Keys'> = {},
 ): Promise<AttributeItem[]> {
-  const { client, tableName, clock, signal, maxReads, onResponse } = reader
+  const { client, tableName, clock, signal, onResponse } = reader
   const items: AttributeItem[] = []
   for (const page of chunksOf(keys, KEYS_PER_READ)) {
     let Keys = [...page]
-    let throttledReads = 0
+    let emptyResponses = 0
     for (let reads = 0; Keys.length > 0; reads += 1) {
-      if (reads === maxReads || throttledReads === MAX_THROTTLED_READS)
+      if (emptyResponses === MAX_EMPTY_RESPONSES)
         throw new OutboxError(
           'UNAVAILABLE',
           `Table ${tableName} did not return ${Keys.length} of ${page.length} rows in ${reads} reads. Check whether it is throttled.`,
         )
       // Progress does not prove that the table is healthy, so each further read pauses first.
-      const tries = maxReads === undefined ? Math.max(1, throttledReads) : reads
-      if (reads > 0) await clock.sleep(jitter(tries, clock.random), signal)
+      if (reads > 0) await clock.sleep(jitter(Math.max(1, emptyResponses), clock.random), signal)
 
       const command = new BatchGetItemCommand({ RequestItems: { [tableName]: { Keys, ...settings } } })
       const { Responses, UnprocessedKeys } = await client.send(command, signal && { abortSignal: signal })
@@ -55,7 +54,7 @@ export async function batchRead(
       items.push(...found)
       onResponse?.(found, unprocessed)
 
-      if (Keys.length - unprocessed.length < MIN_HEALTHY_KEYS) throttledReads += 1
+      emptyResponses = unprocessed.length < Keys.length ? 0 : emptyResponses + 1
       Keys = unprocessed
     }
   }

@@ -1,7 +1,7 @@
 import { MANY_RECEIVES } from '../base/backoff.ts'
 import { earlyDeadLetterJob, type Job } from '../handler/task/jobs.ts'
 import { isEarlyDeadLetterJob } from '../handler/task/task.ts'
-import { readInTime } from '../handler/timeout/request-limit.ts'
+import { limitBeforeStart, readInTime, waitUntil } from '../handler/timeout/request-limit.ts'
 import { CONTENDED_MS } from '../ledger/claim/decide-claim.ts'
 import type { PlaceInHold } from '../ledger/dead-letters/find-hold.ts'
 import type { HoldReader } from '../ledger/dead-letters/hold-reader.ts'
@@ -62,6 +62,8 @@ const OUTDATED = { status: 'outdated' } as const
 
 /** How often a release starts over without progress, before its message goes back to the queue. */
 const MAX_VAIN_WALKS = 5
+/** How long a wait may take that begins around the deadline. It is enough to read a page from a healthy ledger. */
+const LEAST_READ_MS = 250
 
 /** Rejects if the ledger is unavailable. */
 export async function release(
@@ -105,11 +107,28 @@ export async function release(
 }
 
 async function takeSteps(state: Release): Promise<End> {
-  for (let step = await state.walk.next(); step !== undefined; step = await state.walk.next()) {
+  for (;;) {
+    const step = await inTime(state, state.walk.next())
+    if (step === undefined) return WALKED
+    if (step === 'too-late') return yieldToOthers(state.dependencies, state.received)
+
     const end = state.cleanup.hasStopped() ? OUTDATED : await takeStep(state, step)
     if (end !== undefined) return end
   }
-  return WALKED
+}
+
+/**
+ * A throttled ledger can take seconds to return a page, a few keys at a time. Once an event has run, the release does
+ * not wait for that beyond its deadline. Until then it must, or a slow ledger would keep it from ever making progress.
+ */
+function inTime<Answer>(state: Release, request: Promise<Answer>): Promise<Answer | 'too-late'> {
+  const { dependencies, received, job, hasRun } = state
+  if (!hasRun || isEarlyDeadLetterJob(jobBeforeExpiry(dependencies, received, job))) return request
+
+  const { clock } = dependencies
+  const task = { time: received.invocation }
+  const limit = Math.max(limitBeforeStart(task), clock.now() + LEAST_READ_MS)
+  return waitUntil<Answer | 'too-late'>(clock, task, limit, request, () => 'too-late')
 }
 
 /** Returns undefined if the walk goes on. */
@@ -121,7 +140,7 @@ async function takeStep(state: Release, step: Step): Promise<End | undefined> {
   if (step.status === 'pass') {
     state.hasChangedRows ||= step.slot.letter !== undefined
     state.mustConfirm ||= !hasEndedForGood(step.slot)
-    await cleanup.add(step.slot)
+    await inTime(state, cleanup.add(step.slot))
     // Start at once, because a short invocation may have no time for it at its end.
     cleanup.start()
     if (waitsAgain(step.slot)) return OUTDATED
@@ -158,7 +177,8 @@ async function runStep(state: Release, own: Job, parked: Parked): Promise<End | 
   const needsNewMessage = isWorn || isEarlyDeadLetterJob(own) || isExpiring(dependencies, received.message)
 
   if (state.mustConfirm || needsNewMessage) {
-    const hold = await cleanup.flush()
+    const hold = await inTime(state, cleanup.flush())
+    if (hold === 'too-late') return yieldToOthers(dependencies, received)
     if (hold === undefined) return OUTDATED
     if (needsNewMessage && (await handOver(dependencies, received.message, hold, row, message))) return DONE
     state.mustConfirm = false
@@ -177,7 +197,7 @@ async function runStep(state: Release, own: Job, parked: Parked): Promise<End | 
   state.hasRun = true
   if (outcome.status === 'dead') return OUTDATED
   state.mustConfirm = outcome.status !== 'handled'
-  await cleanup.add(slot)
+  await inTime(state, cleanup.add(slot))
   return waitsAgain(slot) ? OUTDATED : undefined
 }
 
@@ -210,7 +230,8 @@ async function endWalk(state: Release, end: End): Promise<JobOutcome | Blocked |
     return end
   }
 
-  const hold = await saveProgress(state)
+  const hold = await inTime(state, saveProgress(state))
+  if (hold === 'too-late') return yieldToOthers(dependencies, received)
   if (end.status !== 'walked') return end
   if (hold === undefined) return OUTDATED
 

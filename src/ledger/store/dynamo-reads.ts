@@ -19,16 +19,13 @@ import { type LedgerKey, type LedgerRow, parseLedgerRow } from '../format/ledger
  * `Query` are only for CLI commands, because a consumer's IAM role may not allow that action.
  */
 
-/** The maximum number of `BatchGetItem` attempts for keys that DynamoDB leaves unprocessed because of throttling. */
-const MAX_READS = 4
-
 /**
  * Reads ledger items with `BatchGetItem`. Returns them in the order of `keys`, with undefined for each item that does
  * not exist.
  */
 export async function readItems(table: LedgerTable, keys: readonly ItemKey[]): Promise<readonly (Item | undefined)[]> {
   const distinct = new Map(keys.map((key) => [itemKeyText(key), marshalItem(key)]))
-  const items = await batchRead({ ...table, maxReads: MAX_READS }, [...distinct.values()], { ConsistentRead: true })
+  const items = await batchRead(table, [...distinct.values()], { ConsistentRead: true })
   const found = new Map(items.map((item) => plainItem(item)).map((item) => [itemKeyText(item), item]))
   return keys.map((key) => found.get(itemKeyText(key)))
 }

@@ -8,13 +8,15 @@ import { testClock } from '../../support/clock.ts'
 const KEYS = Array.from({ length: 100 }, (_, n) => ({ pk: `k${n}`, sk: '-' }))
 const ITEMS = KEYS.map((key) => marshalItem(key))
 
+type Table = ReturnType<typeof tableOf>
+
 /** Creates a table that processes only this many keys of each request. */
-function tableOf(keysPerRead: number, { isEmpty = false } = {}) {
+function tableOf(keysPerRead: number | ((request: number) => number), { isEmpty = false } = {}) {
   const requests: unknown[] = []
   const send = async ({ input }: BatchGetItemCommand) => {
     requests.push(input)
     const Keys = [...(input.RequestItems?.['t']?.Keys ?? [])]
-    const processed = Keys.splice(0, keysPerRead)
+    const processed = Keys.splice(0, typeof keysPerRead === 'number' ? keysPerRead : keysPerRead(requests.length))
     return { Responses: { t: isEmpty ? [] : processed }, UnprocessedKeys: { t: { Keys } } }
   }
   return { client: { send } as never, tableName: 't', clock: testClock(), requests }
@@ -30,14 +32,20 @@ it('counts a processed key as progress, even if its item does not exist', async 
   expect(await batchRead(tableOf(2, { isEmpty: true }), ITEMS)).toEqual([])
 })
 
-it('gives up after six requests if a throttled table processes one key of each', async () => {
-  const table = tableOf(1)
+it.each([
+  ['any table', (table: Table) => batchRead(table, ITEMS)],
+  ['the ledger', (table: Table) => readItems(table, KEYS)],
+])('reads all items of %s, although each response has only one', async (_, read) => {
+  expect(await read(tableOf(1))).toHaveLength(100)
+})
+
+it('gives up after six responses in a row without progress', async () => {
+  const table = tableOf(0)
   await expect(batchRead(table, ITEMS)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect([table.requests.length, table.clock.sleeps.length]).toEqual([6, 5])
 })
 
-it('reads the ledger at most four times, despite progress', async () => {
-  const table = tableOf(2)
-  await expect(readItems(table, KEYS)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  expect(table.requests).toHaveLength(4)
+it('counts those responses anew after each progress', async () => {
+  const table = tableOf((request) => (request % 6 === 0 ? 10 : 0))
+  expect(await batchRead(table, ITEMS)).toEqual(ITEMS)
 })

@@ -104,7 +104,7 @@ describe('a conditional write to the ledger', () => {
     expect(answer).toEqual({ status: 'refused', entry: undefined })
   })
 
-  it('tries up to four times to read the conflicting row if DynamoDB returns UnprocessedKeys', async () => {
+  it('tries again to read the conflicting row if DynamoDB returns UnprocessedKeys', async () => {
     const Keys = [{ pk: { S: 'e1' }, sk: { S: 'c/h' } }]
     const unprocessed = { Responses: {}, UnprocessedKeys: { ledger: { Keys, ConsistentRead: true } } }
     const found = await write(responses(refused('DuplicateItem')), unprocessed, { Responses: { ledger: [stored] } })
@@ -115,8 +115,8 @@ describe('a conditional write to the ledger', () => {
       { Responses: { ledger: [stored] }, UnprocessedKeys: { ledger: { Keys: [] } } },
     )
     expect(last).toMatchObject({ answer: { status: 'refused' }, requests: 5 })
-    const never = await write(responses(refused('DuplicateItem')), unprocessed, unprocessed, unprocessed, unprocessed)
-    expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 5 })
+    const never = await write(responses(refused('DuplicateItem')), ...Array(6).fill(unprocessed))
+    expect(never).toMatchObject({ answer: { status: 'failed', reason: 'RowNotRead', retryable: false }, requests: 7 })
   })
 
   it('reports whether a DynamoDB error is retryable', async () => {
