@@ -45,17 +45,30 @@ export function groupOfTimer(key: RowKey, { group, v, id }: RowImage): Group | u
 
 /** A timer takes two of a transaction's 100 actions, and around midnight UTC one more is needed. */
 const MAX_TIMERS = 49
-/** A transaction can have 4 MB, and each body counts in both rows. The rest is room for the other attributes. */
-const MAX_BODIES_BYTES = 1_750_000
+/**
+ * A partition takes 1,000 write units a second. A transaction that needs all of them at once may be throttled for as
+ * long as the relay marks the group's earlier rows. This limit also keeps it far below 4 MB.
+ */
+const MAX_WRITE_UNITS = 500
+/** An estimate of the size of a row without its body. */
+const ROW_BYTES = 300
 
-/** Returns the first timers that fit into one transaction. */
+/**
+ * Estimates the write units that these timers cost in their group's partition: for each KB of a row, two in the
+ * transaction, and one when the row is marked as relayed.
+ */
+export function groupWriteUnits(timers: readonly ScheduledRow[]): number {
+  const sizes = timers.map(({ image: { body } }) => ROW_BYTES + Buffer.byteLength(body?.S ?? body?.B ?? ''))
+  return sizes.reduce((sum, bytes) => sum + 3 * Math.ceil(bytes / 1024), 0)
+}
+
+/** Returns the timers for the next transaction, and at least one. */
 export function firstTransaction<Timer extends ScheduledRow>(timers: readonly Timer[]): readonly Timer[] {
   const fitting: Timer[] = []
-  let bytes = 0
+  let units = 0
   for (const timer of timers.slice(0, MAX_TIMERS)) {
-    const { body } = timer.image
-    bytes += Buffer.byteLength(body?.S ?? body?.B ?? '')
-    if (bytes > MAX_BODIES_BYTES) break
+    units += groupWriteUnits([timer])
+    if (units > MAX_WRITE_UNITS && fitting.length > 0) break
     fitting.push(timer)
   }
   return fitting

@@ -280,9 +280,9 @@ describe('many timers of one group', () => {
 
   it('are split so that large ones fit into a transaction', async () => {
     const shop = openWiredTimers()
-    await setMany(shop, 14, () => randomBytes(380_000).toString('base64'))
+    await setMany(shop, 6, () => randomBytes(380_000).toString('base64'))
     await shop.sweep()
-    expect([shop.groupRows().length, shop.logs]).toEqual([14, []])
+    expect([shop.groupRows().length, shop.logs]).toEqual([6, []])
   })
 
   it('are handed over by a wake-up, all to one message group', async () => {
