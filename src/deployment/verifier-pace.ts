@@ -42,11 +42,19 @@ export const CAPACITY_SHARE = 0.25
  * memory size provides 0.29 vCPU. That would allow 2,400 rows, but some time goes to waiting for DynamoDB.
  */
 const ROWS_A_SECOND = 2000
+/** A scan that takes two days looks up the events of about this many days in the ledgers. It only reads older rows. */
+const LOOKED_UP_DAYS = 7
+/** The time for such an older row, as a share of that for a checked one. It needs a fifth of the CPU, plus the wait. */
+const OLD_ROW_SHARE = 1 / 3
+
 /**
  * The largest number of outbox rows that the verifier can scan at its default memory size before the `VerifierLate`
- * alarm fires (`lateDays`).
+ * alarm fires (`lateDays`). `keepSeconds` is the outbox's `keepRelayed`.
  */
-export const maxVerifiableRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
+export function maxVerifiableRows(keepSeconds: number): number {
+  const lookedUp = Math.min(1, (LOOKED_UP_DAYS * 86_400) / keepSeconds)
+  return (ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays) / (lookedUp + (1 - lookedUp) * OLD_ROW_SHARE)
+}
 
 /**
  * Returns how many read units per second the verifier may consume on a table, or undefined for no limit.

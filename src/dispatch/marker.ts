@@ -61,6 +61,8 @@ export type MarkerOptions = {
   readonly logger: Logger
   /** How long a relayed row is kept, in seconds. */
   readonly keepSeconds: number
+  /** Replaces `keepSeconds` in a worker, which outlives changes of that setting. */
+  readonly currentKeepSeconds?: () => number
   /**
    * Returns a hash for each destination that received a row's event. The hashes are stored in the row's attribute
    * `sent`, for the `verify` command. Default: none.
@@ -102,7 +104,7 @@ export function createMarker(options: MarkerOptions): Marker {
    */
   const write = async (rows: readonly RowToMark[], explain: OnRowFailure): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
-    const expires = Math.floor(at / 1000) + keepSeconds
+    const expires = Math.floor(at / 1000) + (options.currentKeepSeconds?.() ?? keepSeconds)
     const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to }, ...(worker && { worker }) }))
 
     const reasons = new Map<number, string>()

@@ -35,6 +35,14 @@ export type Heartbeat = {
   /** The configured retention of relayed rows, in seconds. Missing in some stored heartbeats. */
   readonly keepSeconds?: number
   /**
+   * Set once the retention has been raised. Rows that were relayed until `formerKeepUntil`, in epoch milliseconds, may
+   * stay only `formerKeepSeconds`.
+   * @hidden
+   */
+  readonly formerKeepSeconds?: number
+  /** @hidden */
+  readonly formerKeepUntil?: number
+  /**
    * The hash under which the sweeper stored its routes. Missing if the routes were not stored.
    * @hidden
    */
@@ -71,8 +79,8 @@ function readFailing(text: string | undefined): Heartbeat['failing'] {
 
 /**
  * Builds the update of the sweeper's heartbeat item. It needs no condition: a sweep writes the item when it finishes,
- * so the last write always describes the most recently finished sweep. If `beat` has no count of dead rows, the
- * previous count is kept.
+ * so the last write always describes the most recently finished sweep. If `beat` has no count of dead rows or no
+ * former retention, the previous values are kept.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
   const { routesHash, packageVersion, failing, ...numbers } = beat
@@ -84,6 +92,13 @@ export function heartbeatUpdate(tableName: string, region: string, beat: Heartbe
   const remove = TEXTS.filter((name) => texts[name] === undefined)
 
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set, remove })
+}
+
+/** The retention of a sweeper whose heartbeat does not record one. */
+const UNRECORDED_KEEP_SECONDS = 7 * 86_400
+
+export function keepSecondsOf({ keepSeconds = UNRECORDED_KEEP_SECONDS }: Heartbeat): number {
+  return keepSeconds
 }
 
 export function heartbeatKey(region: string): RowKey {
@@ -110,6 +125,8 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
       dead: numberOf(item['dead']),
       deadCountedAt: numberOf(item['deadCountedAt']),
       keepSeconds: numberOf(item['keepSeconds']),
+      formerKeepSeconds: numberOf(item['formerKeepSeconds']),
+      formerKeepUntil: numberOf(item['formerKeepUntil']),
       routesHash: ofThisRun('routes'),
       packageVersion: ofThisRun('package'),
       failing: readFailing(ofThisRun('failing')),

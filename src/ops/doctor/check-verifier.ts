@@ -1,16 +1,19 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
+import { VARIABLES } from '../../deployment/settings.ts'
 import { CAPACITY_SHARE, maxVerifiableRows, paceOf } from '../../deployment/verifier-pace.ts'
+import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import type { Deployment, Finding, TableFacts } from './deployment.ts'
 
 const ADVICE = { severity: 'warning', advice: true } as const
 
 /** Checks that the verifier's scan can finish in time, while leaving most of each table's read capacity to the app. */
-export function checkVerifier({ verifier, outboxTable, consumers }: Deployment): readonly Finding[] {
+export function checkVerifier({ verifier, relay, outboxTable, consumers }: Deployment): readonly Finding[] {
   if (verifier === undefined || outboxTable === undefined) return []
 
   const ledgers = new Map(consumers.flatMap(({ ledger }) => (ledger ? [[ledger.name, ledger] as const] : [])))
+  const keepSeconds = Number(relay?.environment[VARIABLES.keepRelayedSeconds]) || KEEP_RELAYED_SECONDS
   return [
-    ...checkSize(outboxTable, verifier.passDays),
+    ...checkSize(outboxTable, maxVerifiableRows(keepSeconds), verifier.passDays),
     ...checkCapacity('outbox', outboxTable),
     ...[...ledgers.values()].flatMap((ledger) => checkCapacity('ledger', ledger)),
   ]
@@ -20,8 +23,8 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
  * Warns if the outbox table is too large for the verifier. The row limit assumes the default memory size, and more
  * memory makes the scan faster. So there is no warning if the last scan took a day or less (`passDays`).
  */
-function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
-  if (load === undefined || load.rows <= maxVerifiableRows() || (passDays !== undefined && passDays <= 1)) return []
+function checkSize({ name, load }: TableFacts, maxRows: number, passDays: number | undefined): readonly Finding[] {
+  if (load === undefined || load.rows <= maxRows || (passDays !== undefined && passDays <= 1)) return []
   return [
     {
       ...ADVICE,

@@ -2,6 +2,7 @@ import { pluralize } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { messageDue, stateOf } from '../../ledger/format/state.ts'
 import { REFRESH_MS, readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
+import { keepSecondsOf } from '../../table/heartbeat.ts'
 import { GRACE_MS, KEEP_RELAYED_SECONDS, type RowState } from '../../table/row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { FoundEvent } from '../find/find-event.ts'
@@ -280,10 +281,10 @@ function findOwner({ deliveries }: Sending, clue: HandlerClue): ConsumerResource
   return match.status === 'found' ? match.consumers[0] : undefined
 }
 
-/** Returns the default retention of outbox rows, and the setting that each Region's sweeper has recorded. */
+/** Returns the default retention of outbox rows, and each current or former one that a Region's sweeper has recorded. */
 async function readOutboxRetentions(system: CheckedSystem): Promise<readonly number[]> {
   const beats = await readHeartbeats(system)
-  return [KEEP_RELAYED_SECONDS, ...beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])]
+  return [KEEP_RELAYED_SECONDS, ...beats.flatMap((beat) => [keepSecondsOf(beat), beat.formerKeepSeconds ?? []].flat())]
 }
 
 /**

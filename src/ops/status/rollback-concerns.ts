@@ -1,8 +1,7 @@
 import { pluralize, shellQuote } from '../../base/words.ts'
-import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import { formatTime } from '../format.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
-import { createRowRetention } from '../store/row-retention.ts'
+import { DEFAULT_PERIODS, earliestExpiry, type RetentionPeriod, readRetentionPeriods } from '../store/row-retention.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readVerifierState, type VerifierState } from '../verify/dynamo-verifier-state.ts'
 import { LOST_AFTER_MS } from '../wiring/classify-unfinished.ts'
@@ -23,8 +22,8 @@ import type { WiredWorker } from '../wiring/workers.ts'
 
 type Findings = { readonly concerns: readonly InternalConcern[]; readonly notes: readonly Notice[] }
 
-/** A handler that was rolled back, with all its types. `keepSeconds` is how long a finished outbox row is kept. */
-type RolledBack = { readonly name: string; readonly own: readonly HandlerHistory[]; readonly keepSeconds: number }
+/** A handler that was rolled back, with all its types. */
+type RolledBack = { readonly name: string; readonly own: readonly HandlerHistory[] }
 
 const REPAIR = 'Follow "Roll back" in docs/guides/changes.md'
 const IF_REMOVED = 'If it is gone for good, follow "Remove a handler" there'
@@ -35,21 +34,17 @@ export async function readRollbacks(
   consumers: readonly Versions[],
   workers: readonly WiredWorker[],
 ): Promise<Findings> {
-  const ofConsumers = consumers.flatMap(rolledBackIn)
-  const ofWorkers = workers.flatMap(rolledBackIn)
-  if (ofConsumers.length + ofWorkers.length === 0) return { concerns: [], notes: [] }
+  const handlers = [...consumers, ...workers].flatMap(rolledBackIn)
+  if (handlers.length === 0) return { concerns: [], notes: [] }
 
   // `status` reports a failure of these reads elsewhere.
   const stored = await readVerifierState(system).catch(() => undefined)
-  const keepSeconds = await createRowRetention(system)().catch(() => KEEP_RELAYED_SECONDS)
-  const all = [
-    ...ofConsumers.map((one) => ({ ...one, keepSeconds })),
-    ...ofWorkers.map((one) => ({ ...one, keepSeconds: KEEP_RELAYED_SECONDS })),
-  ].map((handler) => describe(handler, stored?.state, system.clock.now()))
+  const periods = await readRetentionPeriods(system).catch(() => DEFAULT_PERIODS)
+  const all = handlers.map((handler) => describe(handler, stored?.state, periods, system.clock.now()))
   return { concerns: all.flatMap(({ concerns }) => concerns), notes: all.flatMap(({ notes }) => notes) }
 }
 
-function rolledBackIn(versions: Versions): readonly Omit<RolledBack, 'keepSeconds'>[] {
+function rolledBackIn(versions: Versions): readonly RolledBack[] {
   const all = handlerHistories(versions).filter(({ wasRolledBack }) => wasRolledBack)
   return Array.from(
     Map.groupBy(all, ({ name }) => name),
@@ -57,7 +52,12 @@ function rolledBackIn(versions: Versions): readonly Omit<RolledBack, 'keepSecond
   )
 }
 
-function describe({ name, own, keepSeconds }: RolledBack, state: VerifierState | undefined, now: number): Findings {
+function describe(
+  { name, own }: RolledBack,
+  state: VerifierState | undefined,
+  periods: readonly RetentionPeriod[],
+  now: number,
+): Findings {
   const absent = own.filter(({ isAbsent }) => isAbsent)
   const types = absent.map(({ type }) => shellQuote(type)).join(', ')
   const since = Math.min(...own.map(({ lastSeen }) => lastSeen))
@@ -78,12 +78,12 @@ function describe({ name, own, keepSeconds }: RolledBack, state: VerifierState |
   if (absent.length === 0) return { concerns: [], notes: [] }
 
   const checkedUntil = (state?.last?.began ?? 0) - LOST_AFTER_MS
-  if (checkedUntil > since && checkedUntil > now - keepSeconds * 1000) {
+  if (checkedUntil > since && earliestExpiry(periods, checkedUntil) > now) {
     const text = `${awaited}. The verifier has found no missed event. ${REPAIR}. ${IF_REMOVED}.`
     return { concerns: [], notes: [{ kind: 'rolled-back', text }] }
   }
 
-  const earliest = formatTime(since + keepSeconds * 1000)
+  const earliest = formatTime(earliestExpiry(periods, since))
   return concern(`${awaited}. If it has missed events, they expire from ${earliest} on. ${REPAIR}. ${IF_REMOVED}`)
 }
 

@@ -1,6 +1,7 @@
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
+import { type Heartbeat, keepSecondsOf } from '../../table/heartbeat.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'
 import type { RelayRun } from '../run.ts'
@@ -12,6 +13,8 @@ import { failingDestinations } from './failing-destinations.ts'
  * that, so that a sweep that starts slightly early still counts them.
  */
 const COUNT_DEAD_EVERY_MS = 14.5 * 60_000
+/** How long the relay may still run with its former settings after a deployment has reached the sweeper. */
+const DEPLOYMENT_MS = 15 * 60_000
 
 /**
  * Writes the sweeper's heartbeat item, from which the CLI learns when the sweeper last ran. Every 15 minutes, it also
@@ -34,6 +37,7 @@ export async function writeHeartbeat(
     const failing = failingDestinations(run.senders, last?.failing)
     const own = {
       keepSeconds: run.keepSeconds,
+      ...formerRetention(last, run.keepSeconds, at),
       packageVersion: PACKAGE_VERSION,
       ...routes,
       ...(failing.length > 0 && { failing }),
@@ -44,6 +48,26 @@ export async function writeHeartbeat(
   } catch (error) {
     run.logger.warn('heartbeat could not be written', { reason: errorName(error) })
     return undefined
+  }
+}
+
+/**
+ * A row keeps the TTL that it got when it was relayed. So after the retention was raised, the commands must know that
+ * older rows go sooner. If an earlier raise still matters, the shorter retention of the two counts.
+ */
+function formerRetention(
+  last: Heartbeat | undefined,
+  keepSeconds: number,
+  now: number,
+): Pick<Heartbeat, 'formerKeepSeconds' | 'formerKeepUntil'> {
+  if (last === undefined || keepSecondsOf(last) >= keepSeconds) return {}
+
+  const before = keepSecondsOf(last)
+  const { formerKeepSeconds = before, formerKeepUntil = 0 } = last
+  const stillMatters = formerKeepUntil > now - before * 1000
+  return {
+    formerKeepSeconds: stillMatters ? Math.min(formerKeepSeconds, before) : before,
+    formerKeepUntil: now + DEPLOYMENT_MS,
   }
 }
 

@@ -56,7 +56,7 @@ export async function followOneOrder(page: Page, folder: string): Promise<void> 
     await open(page, 'Verify')
     await checkAll(page, 'Every event is accounted for')
     await shows(page, 'Looked up 4 of 4 deliveries')
-    await shows(page, 'The outbox goes back 7 d.')
+    await shows(page, 'The outbox goes back 21 d.')
     say('an order fails in shipping with file and line, and its chain finishes after the fix')
   } finally {
     await stop(dev)

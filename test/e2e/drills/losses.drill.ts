@@ -143,8 +143,6 @@ it('`verify` resends the events that expired from SQS while the consumer was dow
     if (day > 0) drill.skip(DAY)
     ids.push(await drill.send(String(day)))
   }
-  // The DynamoDB emulator does not apply TTL, so the outbox keeps its rows as if `keepRelayed` were longer than the
-  // outage.
   await drill.run(LATER)
   expect(runs).toHaveLength(14)
   await drill.repair(ids.slice(0, 2), ['pay 0', 'pay 1'])

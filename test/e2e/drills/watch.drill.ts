@@ -66,7 +66,7 @@ it('`status` keeps reporting a lost event until an operator acknowledges the los
   const id = await drill.write({ key: 'lost' })
   await drill.relayPending()
   drill.queue.purge()
-  for (const ms of [LATER, 8 * DAY]) {
+  for (const ms of [LATER, 22 * DAY]) {
     drill.skip(ms)
     await runVerifier(drill.system, { until: drill.clock.now() + MINUTE, queueUrls: [drill.queue.url] })
     expect((await drill.type('status', 1)).words).toContain(`1 unaccounted event, such as ${id} in shop`)

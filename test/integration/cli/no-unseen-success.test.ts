@@ -258,24 +258,24 @@ it('`replay` says if its period reaches past what the outbox table keeps', async
   const { outboxTable: TableName } = system
   for (const { pk, sk } of await scan(TableName))
     await engine.client.send(new DeleteItemCommand({ TableName, Key: { pk, sk } as never }))
-  skip(10 * DAY)
+  skip(24 * DAY)
 
   const expired = { replayed: 0, whole: false, unchecked: [expect.stringContaining('keepRelayed')] }
   const ago = (days: number): number => clock.now() - days * DAY
   for (const target of [{ handlers: ['shop/pay'] }, { handle: () => {} }]) {
     const run = (period: object) => replay(system, { ...WHY, source: 'shop', onEstimate, ...target, ...period })
-    expect(await run({ from: ago(11) })).toMatchObject(expired)
-    expect(await run({ to: ago(9) })).toMatchObject(expired)
-    expect(await run({ from: ago(7) })).toMatchObject({ whole: true })
+    expect(await run({ from: ago(25) })).toMatchObject(expired)
+    expect(await run({ to: ago(23) })).toMatchObject(expired)
+    expect(await run({ from: ago(21) })).toMatchObject({ whole: true })
   }
 
   const now = vi.spyOn(Date, 'now').mockReturnValue(clock.now())
   onTestFinished(() => now.mockRestore())
   for (const flags of ['--yes', '--scan', '--missing --yes']) {
     const line = `replay --source shop --handler shop/pay ${flags} --from`
-    const { code, said } = await type(`${line} 12d`)
+    const { code, said } = await type(`${line} 26d`)
     expect([code, said], flags).toEqual([EXIT.incomplete, expect.stringContaining('Not checked: events')])
     expect(said).not.toContain('Run the command again')
-    expect((await type(`${line} 7d`)).code, flags).toBe(EXIT.ok)
+    expect((await type(`${line} 21d`)).code, flags).toBe(EXIT.ok)
   }
 })

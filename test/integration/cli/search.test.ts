@@ -228,10 +228,10 @@ it('stops at Ctrl-C without reading the other events, and prints no list', async
 
 it('warns, also with --json, if the period begins before the oldest events that are kept', async () => {
   const shop = await openShop()
-  const warning = expect.stringMatching(/events that were sent before .*for only 7 d \(keepRelayed\)/)
-  expect(await shop.search('--from', '10d')).toMatchObject({ code: EXIT.ok, unchecked: [warning], said: warning })
-  expect(await shop.search('--to', '10d')).toMatchObject({ unchecked: [warning] })
-  expect((await shop.search('--from', '6d')).unchecked).toBeUndefined()
+  const warning = expect.stringMatching(/events that were sent before .*for only 21 d \(keepRelayed\)/)
+  expect(await shop.search('--from', '24d')).toMatchObject({ code: EXIT.ok, unchecked: [warning], said: warning })
+  expect(await shop.search('--to', '24d')).toMatchObject({ unchecked: [warning] })
+  expect((await shop.search('--from', '20d')).unchecked).toBeUndefined()
   const beat = { at: Date.now(), pending: 0, oldestPendingMs: 0, keepSeconds: 14 * 86_400 }
   await engine.client.send(new UpdateItemCommand(heartbeatUpdate(shop.tableName, 'eu-central-1', beat)))
   expect((await shop.search('--from', '10d')).unchecked).toBeUndefined()
@@ -326,7 +326,7 @@ it('lists an event with a key and a group once, and gives only a scheduled event
 
 it('does not warn about a period that is exactly as long as events are kept', async () => {
   const shop = await openShop()
-  const from = shop.system.clock.now() - 7 * DAY - 1000
+  const from = shop.system.clock.now() - 21 * DAY - 1000
   expect(await searchEvents(shop.system, { from, data: false, limit: 1 })).not.toHaveProperty('unchecked')
 })
 

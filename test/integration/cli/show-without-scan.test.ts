@@ -12,7 +12,7 @@ async function openShop() {
   const shop = openWiredShop()
   shop.fix()
   const [id] = await shop.order(['old'])
-  await passDays(shop, 8)
+  await passDays(shop, 22)
   const denyScans = () => shop.operator.always(asks('Scan', 'ledger-c'), refused('AccessDeniedException'))
   return { shop, id, denyScans }
 }

@@ -69,7 +69,7 @@ it('the console of a deployed system can find lost events, but cannot resend or 
 it('a check in the console says how far back it sees', async () => {
   const { system } = await startSystemWithVerifier()
 
-  expect(await pageOf({ system }).check(0)).toMatchObject({ horizon: 'The outbox goes back 7 d.' })
+  expect(await pageOf({ system }).check(0)).toMatchObject({ horizon: 'The outbox goes back 21 d.' })
 })
 
 it('the console does not report success for a `verify` run that was stopped or has failed', async () => {

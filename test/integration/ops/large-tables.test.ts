@@ -102,7 +102,7 @@ describe('`show` of a stored loss', () => {
 
   it('says that the data is gone if a scan has found no row', async () => {
     const { type, id, expire, skip } = await lose()
-    skip(8 * DAY)
+    skip(22 * DAY)
     await expire(id)
     const small = await type('show', id)
     expect(small).toEqual({ code: EXIT.ok, said: expect.stringContaining('Its key, group and data are gone') })

@@ -51,7 +51,7 @@ describe.each([
     [90, [90]],
     [1, [1]],
     [90, [30, 90]],
-    [7, []],
+    [21, []],
   ])('keeps the row for %i days if the sweepers report a keepRelayed of %j', async (expected, regions) => {
     const { system } = await open()
     for (const days of regions) {

@@ -85,6 +85,6 @@ it('an item that loses its expiry after the scan is kept', async () => {
       await aws.dynamo.send(new PutItemCommand({ TableName, Item }))
     return response
   })
-  await aws.advanceTime(8 * DAY)
+  await aws.advanceTime(22 * DAY)
   expect(await rows()).toEqual([Item])
 })

@@ -46,8 +46,10 @@ export const MAPPING_REQUESTS = 0.2
 const CONSUMER_INVOCATIONS = 0.1
 /** Includes the invocations of the relay, with a hundred records each. */
 const INVOCATIONS = 0.01 + CONSUMER_INVOCATIONS
+/** How long the other solutions keep a row. */
+export const PEER_ROW_DAYS = 7
 /** Defaults of the package. */
-export const ROW_DAYS = 7
+const ROW_DAYS = 21
 const LEDGER_DAYS = 30
 
 /** How many SQS requests an event in a full batch costs, for sending and receiving. A request has up to 64 KB. */
@@ -55,9 +57,8 @@ export function payloadRequests(bytes: number): number {
   return Math.ceil((10 * bytes) / 65_536) / 10
 }
 
-export function byteMonths(rowBytes: number, ledgerBytes?: number): number {
-  const ledger = ledgerBytes === undefined ? 0 : (ledgerBytes + ITEM_OVERHEAD) * LEDGER_DAYS
-  return ((rowBytes + ITEM_OVERHEAD) * ROW_DAYS + ledger) / MONTH_DAYS
+export function byteMonths(rowBytes: number, ledgerBytes: number): number {
+  return ((rowBytes + ITEM_OVERHEAD) * ROW_DAYS + (ledgerBytes + ITEM_OVERHEAD) * LEDGER_DAYS) / MONTH_DAYS
 }
 
 /** Dollars for a million events, without your own rows and the time of your handler. */
@@ -82,7 +83,7 @@ export function peers(rowBytes: number) {
     readUnits: 0,
     sqsRequests: 2 * payloadRequests(rowBytes) + 0.1,
     invocations: INVOCATIONS,
-    byteMonths: byteMonths(rowBytes),
+    byteMonths: ((rowBytes + ITEM_OVERHEAD) * PEER_ROW_DAYS) / MONTH_DAYS,
   }
   return {
     /** Its index entry is written and removed, and the row is updated. */

@@ -11,7 +11,7 @@ export type Written = ReturnType<Site['write']> & { readonly secret: string }
 export type Job = { readonly event: Written; readonly handler: string; readonly lane: Lane; readonly name: string }
 export type World = ReturnType<typeof openWorld>
 
-const KEEP_RELAYED_MS = 7 * DAY
+const KEEP_RELAYED_MS = 21 * DAY
 
 export const laneOf = (handler: string): Lane => (handler.endsWith('loose') ? 'loose' : 'strict')
 export const jobOf = (handler: string, event: Written): Job => ({

@@ -193,9 +193,9 @@ const lossy: fc.Arbitrary<StreamPlan> = fc.record({
 
 /**
  * The idle time after a phase, in seconds. The values outlast SQS's deduplication window (6 minutes), the TTL of
- * relayed outbox rows (8 days), and the TTL of ledger rows (40 days).
+ * relayed outbox rows (22 days), and the TTL of ledger rows (40 days).
  */
-const rest = fc.constantFrom(0, 360, 8 * 86_400, 40 * 86_400)
+const rest = fc.constantFrom(0, 360, 22 * 86_400, 40 * 86_400)
 
 const skew = fc.constantFrom(0, 0, 0, 120, -120)
 /** A producer's clock can also be 30 hours ahead. The sweeper must not wait that long to send its rows. */

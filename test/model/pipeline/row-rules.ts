@@ -3,8 +3,8 @@ import type { Item, Table } from '../simulator/dynamo.ts'
 import { type Committed, committedOf, type Observations } from './observations.ts'
 import { ROUTES } from './plan.ts'
 
-/** The allowed TTL of a relayed row: seven days, with a margin for clock skew. */
-const KEEP_SECONDS = { min: 86_400 * 6.9, max: 86_400 * 7.1 }
+/** The allowed TTL of a relayed row: 21 days, with a margin for clock skew. */
+const KEEP_SECONDS = { min: 86_400 * 20.9, max: 86_400 * 21.1 }
 
 export type Broker = {
   /** Whether the queue has accepted a message with this deduplication id. Each redrive of an event has a new one. */
@@ -68,7 +68,7 @@ export function watchRows(table: Table, observations: Observations, broker: Brok
   const relayed = ({ row, before, after, destinations, at }: Move): void => {
     const seconds = Number(after.expires?.N) - at / 1000
     if (!(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max))
-      wrong(row, `marked as relayed with a TTL of ${seconds} s; expected 7 days`)
+      wrong(row, `marked as relayed with a TTL of ${seconds} s; expected 21 days`)
     if (before.redrives?.N !== after.redrives?.N)
       wrong(row, 'marking it as relayed changed its redrive count, which only a redrive may do')
     for (const queue of missing(before, row, destinations))

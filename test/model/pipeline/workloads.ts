@@ -126,7 +126,7 @@ export const WORKLOADS = {
     ),
     acts: ['ok', 'ok', 'throw', 'permanent'],
     maxPhases: 2,
-    rests: fc.constantFrom(0, 8 * 86_400),
+    rests: fc.constantFrom(0, 22 * 86_400),
     // A producer whose clock is a day ahead would set its timers for tomorrow.
     skews: fc.record({ writer: SKEW, relay: SKEW, sweeper: SKEW }),
   },
@@ -178,7 +178,7 @@ export const WORKLOADS = {
     faults: faultsOf('writer', 'consumer'),
     acts: ['ok', 'ok', 'throw', 'permanent'],
     maxPhases: 3,
-    rests: fc.constantFrom(8 * 86_400, 40 * 86_400),
+    rests: fc.constantFrom(22 * 86_400, 40 * 86_400),
   },
   all: {
     steps: fc.oneof(...COMMON),

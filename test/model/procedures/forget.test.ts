@@ -98,7 +98,7 @@ describe("a customer's timer", () => {
     const shop = openShop(1, () => ({ consumers: { shop: { handlers: [remind] } } }))
     shop.traffic.isOn = false
     await setTimer(shop, 'shop', MINUTE)
-    await shop.pass(10 * DAY)
+    await shop.pass(24 * DAY)
     shop.expire()
 
     await eraseSearched(shop, 'shop')

@@ -230,7 +230,7 @@ describe('two days after a purge, an event whose handler had paid and then throw
 })
 
 it.each([
-  { keepRelayedDays: 20, unaccounted: 1 },
+  { keepRelayedDays: 21, unaccounted: 1 },
   { keepRelayedDays: 7, unaccounted: 0 },
 ])(
   'with a `keepRelayed` of $keepRelayedDays days, `verify` finds $unaccounted of one message that has expired in SQS',

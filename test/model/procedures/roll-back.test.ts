@@ -139,8 +139,8 @@ describe('a rollback has removed a consumer', () => {
   })
 
   it.each([
-    [6, []],
-    [9, expect.arrayContaining(['survey missed'])],
+    [20, []],
+    [23, expect.arrayContaining(['survey missed'])],
   ])('a recovery after %i days finds the missed events only within `keepRelayed`', async (days, lost) => {
     const shop = openShop(SEED)
     const page = await rollBackConsumer(shop, RETAINED, async () => {

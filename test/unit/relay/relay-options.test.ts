@@ -21,8 +21,8 @@ describe('relay options', () => {
     })
   })
 
-  it('retain relayed rows for a week unless `keepRelayedSeconds` is set', async () => {
-    expect((await wire()()).keepSeconds).toBe(7 * 86_400)
+  it('retain relayed rows for 21 days unless `keepRelayedSeconds` is set', async () => {
+    expect((await wire()()).keepSeconds).toBe(21 * 86_400)
     expect((await wire({ keepRelayedSeconds: 86_400 })()).keepSeconds).toBe(86_400)
   })
 

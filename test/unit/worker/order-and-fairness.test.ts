@@ -182,7 +182,7 @@ describe('a worker that polls the outbox table', () => {
     expect(kit.runs).toEqual(['here own', 'there far'])
   })
 
-  it('sets a 7-day TTL on the outbox rows of events that it has handled or ignored', async () => {
+  it('sets a 21-day TTL on the outbox rows of events that it has handled or ignored', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'), { ...event('b'), type: 'order.seen' })
     const worker = kit.start([kit.handler('h')], { ignore: ['order.seen'] })
@@ -190,7 +190,7 @@ describe('a worker that polls the outbox table', () => {
     await worker.stop()
     const events = kit.rows.items().filter(({ id }) => id !== undefined)
     const days = events.map(({ expires }) => Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400))
-    expect(days).toEqual([7, 7])
+    expect(days).toEqual([21, 21])
   })
 
   it('does not try to claim an event that it is already handling', async () => {

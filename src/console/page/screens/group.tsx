@@ -72,7 +72,7 @@ function GroupOf() {
             {next !== undefined && <a href={address({ after: next })}>Next page</a>}
           </nav>
         )}
-        <p class="note">Relayed rows expire, by default after 7 days. Then only events that have failed are listed.</p>
+        <p class="note">Relayed rows expire, by default after 21 days. Then only events that have failed are listed.</p>
         <SkippedCheckNotes parts={unchecked} />
       </section>
     </>

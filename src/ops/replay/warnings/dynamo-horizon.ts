@@ -1,29 +1,25 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
-import { KEEP_RELAYED_SECONDS } from '../../../table/row.ts'
 import { formatDuration, formatTime } from '../../format.ts'
+import { type KeptRows, readKeptRows } from '../../store/row-retention.ts'
 import type { CheckedSystem } from '../../system.ts'
 import { knownSince } from '../../wiring/version-history.ts'
 import type { WiredConsumer } from '../../wiring/wiring.ts'
 import type { ReplayOptions } from '../selection/replay-options.ts'
-import { readKeepSeconds } from '../selection/stale-start.ts'
 
-/**
- * TTL may have deleted outbox rows older than `at` (epoch milliseconds). `hidesEvents` is true if the replay could miss
- * events because of that.
- */
-export type TtlHorizon = { readonly at: number; readonly keepMs: number; readonly hidesEvents: boolean }
+/** `hidesEvents` is true if the replay could miss events because their rows have expired. */
+export type TtlHorizon = KeptRows & { readonly hidesEvents: boolean }
 
-/** The CLI has computed `--from 7d` a moment ago, and that should not count as longer than 7 days. */
+/** The CLI has computed `--from 21d` a moment ago, and that should not count as longer than 21 days. */
 export const HORIZON_SLACK_MS = 60_000
 
-export function expiredEventsText({ at, keepMs }: Pick<TtlHorizon, 'at' | 'keepMs'>): string {
+export function expiredEventsText({ at, keepMs }: KeptRows): string {
   return `events that were sent before ${formatTime(at)}: the outbox table keeps them for only ${formatDuration(keepMs)} (keepRelayed). Look in your own tables or logs`
 }
 
 /** Says how far back `verify` sees, unless `keepRelayed` cannot be read. */
 export async function readHorizonText(system: CheckedSystem): Promise<string | undefined> {
-  const seconds = await readKeepSeconds(system).catch(() => undefined)
-  return seconds === undefined ? undefined : `The outbox goes back ${formatDuration(seconds * 1000)}.`
+  const kept = await readKeptRows(system).catch(() => undefined)
+  return kept && `The outbox goes back ${formatDuration(system.clock.now() - kept.at)}.`
 }
 
 /**
@@ -33,12 +29,10 @@ export async function readHorizonText(system: CheckedSystem): Promise<string | u
 export async function readHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer | undefined,
-  { from = 0 }: Pick<ReplayOptions, 'from'>,
+  { source, from = 0 }: Pick<ReplayOptions, 'source' | 'from'>,
 ): Promise<TtlHorizon> {
-  const { dynamo, outboxTable: TableName, clock } = system
-  const keepSeconds = (await readKeepSeconds(system)) ?? KEEP_RELAYED_SECONDS
-  const keepMs = keepSeconds * 1000
-  const at = clock.now() - keepMs
+  const { dynamo, outboxTable: TableName } = system
+  const { at, keepMs } = await readKeptRows(system, source)
 
   if (from >= at) return { at, keepMs, hidesEvents: false }
   if (consumer !== undefined && knownSince(consumer) < at) return { at, keepMs, hidesEvents: true }
@@ -56,11 +50,11 @@ export async function readHorizon(
 export async function readPassedHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer | undefined,
-  { from, to }: Pick<ReplayOptions, 'from' | 'to'>,
+  options: Pick<ReplayOptions, 'source' | 'from' | 'to'>,
 ): Promise<TtlHorizon | undefined> {
-  const earliest = from ?? to
+  const earliest = options.from ?? options.to
   if (earliest === undefined) return undefined
 
-  const horizon = await readHorizon(system, consumer, { from: earliest + HORIZON_SLACK_MS })
+  const horizon = await readHorizon(system, consumer, { ...options, from: earliest + HORIZON_SLACK_MS })
   return horizon.hidesEvents ? horizon : undefined
 }

@@ -1,4 +1,3 @@
-import { KEEP_RELAYED_SECONDS } from '../../../table/row.ts'
 import { formatDuration, formatTime } from '../../format.ts'
 import type { DeliveredRow } from '../../store/row-event.ts'
 import type { Relays } from './read-relays.ts'
@@ -24,9 +23,6 @@ export function watchRetention(isNamed: boolean): {
     notice: ({ region, sent, expiresAt }) => {
       if (sent === undefined || expiresAt === undefined) return
       const keepMs = expiresAt - sent.at
-      // Workers ignore `keepRelayed`. Their rows have the default retention, and no destinations.
-      if (sent.to.length === 0 && keepMs === KEEP_RELAYED_SECONDS * 1000) return
-
       const name = `${region} ${keepMs}`
       const { from = sent.at, until = sent.at } = periods.get(name) ?? {}
       periods.set(name, { region, keepMs, from: Math.min(from, sent.at), until: Math.max(until, sent.at) })

@@ -291,12 +291,12 @@ describe('a replay to a renamed handler', () => {
 })
 
 describe('events that have expired', () => {
-  const GONE = /! This replay can miss events that were sent before .* for only 7 d \(keepRelayed\)/
+  const GONE = /! This replay can miss events that were sent before .* for only 21 d \(keepRelayed\)/
 
   async function openOldShop() {
     const shop = await openShop()
     await shop.write({ key: 'old' })
-    await shop.run(20 * DAY)
+    await shop.run(25 * DAY)
     await shop.deleteExpired()
     await shop.order(1)
     return shop
@@ -320,7 +320,7 @@ describe('events that have expired', () => {
     const missing = await type(`${REPLAY} --missing --scan`)
     expect(missing.said).toContain('Not checked: events delivered before')
     expect(missing.said).not.toMatch(GONE)
-    expect((await type(`${REPLAY} --from 7d`)).said).not.toMatch(GONE)
+    expect((await type(`${REPLAY} --from 21d`)).said).not.toMatch(GONE)
     expect((await type('replay shop 1 --handler shop/pay')).said).not.toMatch(GONE)
   })
 
@@ -363,13 +363,13 @@ describe('events that have expired', () => {
     await shop.write({ key: 'lost' })
     await shop.relayPending()
     shop.queue.purge()
-    shop.skip(10 * DAY)
+    shop.skip(24 * DAY)
     await shop.deleteExpired()
-    expect((await shop.type('verify')).out).toContain('cannot be ruled out. The outbox goes back 7 d.\n')
+    expect((await shop.type('verify')).out).toContain('cannot be ruled out. The outbox goes back 21 d.\n')
 
     await shop.order(1)
     shop.skip(DAY)
-    expect((await shop.type('verify')).out).toContain('for.\nLooked up 1 of 1 delivery. The outbox goes back 7 d.\n')
+    expect((await shop.type('verify')).out).toContain('for.\nLooked up 1 of 1 delivery. The outbox goes back 21 d.\n')
 
     const beat = { at: shop.clock.now(), pending: 0, oldestPendingMs: 0, keepSeconds: 3 * 86_400 }
     await engine.client.send(new UpdateItemCommand(heartbeatUpdate(shop.tableName, 'eu-central-1', beat)))

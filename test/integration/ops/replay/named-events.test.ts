@@ -370,7 +370,7 @@ describe('a named replay leaves out', () => {
 
   it.each([undefined, 'g'])('an expired event, before and after TTL deletes it. Group: %s', async (group) => {
     const shop = await openHandled([1], group)
-    shop.skip(8 * DAY)
+    shop.skip(22 * DAY)
     expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
     await passDays(shop, 3)
     expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
@@ -378,7 +378,7 @@ describe('a named replay leaves out', () => {
 
   it('an id whose key a newer event has taken', async () => {
     const shop = await openHandled([1])
-    await passDays(shop, 11)
+    await passDays(shop, 25)
     expect(await shop.order([1])).not.toEqual(shop.ids)
     expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
   })

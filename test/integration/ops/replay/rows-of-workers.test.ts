@@ -38,9 +38,9 @@ it('an event that a worker has postponed does not count as missing after its led
   expect(await dryRun({ missing: true })).toMatchObject({ replayed: 0, tooOld: 1 })
 })
 
-it("a `keepRelayed` below the workers' own retention does not count as lowered", async () => {
+it("a `keepRelayed` below that of a worker's earlier rows counts as lowered, because workers follow it", async () => {
   const { shop, dryRun } = await openAfterWorker(0)
   await passDays(shop, 3)
   await sweep(shop, { keepRelayedSeconds: 2 * 86_400 })
-  expect(await dryRun()).toEqual({ replayed: 1, left: 0, whole: true })
+  expect(await dryRun()).toMatchObject({ replayed: 1, warnings: [expect.stringContaining('lowered to 2 d')] })
 })

@@ -308,6 +308,23 @@ describe('a later event that no handler has begun', () => {
     expect(await replay(shop.system, MISSING)).toMatchObject({ replayed: sent })
   })
 
+  it.each([
+    ['is not overtaken on AWS while CloudWatch has no datapoint', async () => undefined],
+    ['is not overtaken on AWS if nothing reads the age', undefined],
+  ])('%s', async (_, readOldestMessage) => {
+    const shop = await openShop({ sqsEndpoint: 'https://sqs.invalid' })
+    await lose(shop, 'a/1', 'b/1')
+    await shop.write({ key: 'a/2', group: 'a' })
+    await shop.relayPending()
+    shop.skip(HOUR)
+    const system: OutboxSystem = { ...shop.system, ...(readOldestMessage && { readOldestMessage }) }
+
+    expect(await verify(system, REPAIRING)).toMatchObject({ repaired: 1, unrepaired: { overtaken: 2 } })
+    expect(await replay(system, MISSING)).toMatchObject({ leftBecause: { overtaken: 2 } })
+    await shop.run(HOUR)
+    expect(shop.done.sort()).toEqual(['pay a/2', 'pay b/1'])
+  })
+
   it('stops a long replay of its group if it arrives meanwhile', async () => {
     const shop = await openShop()
     await lose(shop, ...upTo(6).map((n) => `a/${n}`))
@@ -458,13 +475,13 @@ describe('a replay without a period', () => {
   it.each([
     [3, '--missing', 4, undefined],
     [
-      20,
+      25,
       '--missing',
-      7,
+      21,
       /Not checked: events delivered before \d{4}-.*have expired.*covers only the events since then/,
     ],
     [3, '--force', 4, undefined],
-    [20, '--force', 7, /replayed\. It covers only the events since \d{4}-.* Older events have expired/],
+    [25, '--force', 21, /replayed\. It covers only the events since \d{4}-.* Older events have expired/],
   ])('on a system of %i days, with %s, sends %i events and says what it covers', async (days, flag, events, text) => {
     const shop = openWiredShop()
     shop.fix()

@@ -57,7 +57,7 @@ describe("an event that reuses an earlier event's id", () => {
   const live = (world: World, isLost: boolean) => send(world, row, { id, life: String(world.clock.now()) }, isLost)
   const end = async (world: World, own: string): Promise<void> => {
     await world.expire(own)
-    world.skip(8 * DAY)
+    world.skip(22 * DAY)
   }
 
   it.for([

@@ -188,7 +188,7 @@ describe('an event that the scheduled `verify` Lambda reported as lost', () => {
     expect(await world.check({ except: ['shop'] })).toMatchObject(leftOut)
     expect(await world.check({}, { ...world.system, consumers: [] })).toMatchObject(leftOut)
     await world.expire(id)
-    world.skip(8 * DAY)
+    world.skip(22 * DAY)
     expect((await world.check()).notes).toEqual([expect.stringContaining('A repair cannot send 1 of these')])
     expect(await world.check({ accept: ANN })).not.toHaveProperty('notes')
   })

@@ -45,7 +45,7 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect(await app.verify()).toMatchObject({ ok: false, unaccounted: 2, events: [missed, missed] })
       expect(await app.unverified()).toBe(2)
 
-      const date = new Date(app.missedAt + 7 * DAY).toISOString().slice(0, 10)
+      const date = new Date(app.missedAt + 21 * DAY).toISOString().slice(0, 10)
       const { concerns } = await app.status()
       expect(concerns.find((one) => one.kind === 'rolled-back')).toMatchObject({
         text: expect.stringMatching(

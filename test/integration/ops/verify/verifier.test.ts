@@ -178,7 +178,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     await world.invoke()
     expect(await world.check()).toMatchObject({ checked: 2, unaccounted: 1 })
     await world.expire(id)
-    world.skip(8 * DAY)
+    world.skip(22 * DAY)
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
     const expired = { source: 'shop', type: 'order.placed', sentAt: expect.closeTo(sentAt, -4.5) }
     const events = [{ id, consumer: 'shop', handlers: ['shop/pay'], expired }]
@@ -340,7 +340,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
     const world = await startSystemWithVerifier()
     const { ids, table, system } = await loseMany(world)
     table.copies = []
-    world.skip(8 * DAY)
+    world.skip(22 * DAY)
     expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
     expect((await world.status()).verified).toMatchObject({ unaccounted: 1002, events: { length: 1000 } })
     expect(await showEvent(world.system, { id: ids.at(-1) ?? '' })).toHaveProperty('lost')
@@ -359,7 +359,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
     await deletePages(world)
     world.skip(DAY)
     expect(await world.invoke({ ...system, consumers: [] })).toMatchObject({ unaccounted: 1002 })
-    world.skip(7 * DAY)
+    world.skip(21 * DAY)
     expect(await world.invoke(system)).toMatchObject({ unaccounted: 1002 })
     expect(await world.check({}, system)).toMatchObject({ unaccounted: 1002 })
     table.copies = []

@@ -239,17 +239,17 @@ describe('`replay --missing`', () => {
 
   it.each([
     ['does not suspect a loss among expired events if the consumer kept up', 0],
-    ['warns that expired events may be lost if the consumer was days behind', 6],
+    ['warns that expired events may be lost if the consumer was days behind', 12],
   ])('%s', async (_, days) => {
     const { order, write, relayPending, run, skip, system, clock } = await open()
-    skip(10 * DAY)
+    skip(24 * DAY)
     await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
     skip(days * DAY)
     await run()
     const { unchecked, mayBeLost } = await replay(system, MISSING)
     expect(unchecked).toEqual([expect.stringContaining('they have expired')])
     expect(mayBeLost).toBe(days > 0 || undefined)
-    const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
+    const recent = await replay(system, { ...MISSING, from: clock.now() - 20.5 * DAY })
     expect(recent.unchecked).toEqual(undefined)
     expect(recent.mayBeLost).toEqual(undefined)
   })

@@ -191,8 +191,8 @@ describe('`replay --missing`', () => {
     await order('1')
     skip(10 * DAY)
     await write({ key: '2' }).then(relayPending)
-    skip(6 * DAY)
-    expect(await replay(system, { ...MISSING, from: system.clock.now() - 8 * DAY })).toMatchObject({ mayBeLost: true })
+    skip(20 * DAY)
+    expect(await replay(system, { ...MISSING, from: system.clock.now() - 22 * DAY })).toMatchObject({ mayBeLost: true })
   })
 })
 

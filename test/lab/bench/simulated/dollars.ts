@@ -1,7 +1,7 @@
 import { VARIABLES } from '../../../../src/deployment/settings.ts'
 import { pause } from '../../../../src/ops/index.ts'
 import { itemSize } from '../../../../src/transaction/check-transaction.ts'
-import { ITEM_OVERHEAD, MONTH_DAYS, PRICES, ROW_DAYS } from '../bill.ts'
+import { ITEM_OVERHEAD, MONTH_DAYS, PEER_ROW_DAYS, PRICES } from '../bill.ts'
 import { type Setup, type System, simulate } from './system.ts'
 import { consumerQueues } from './wiring.ts'
 
@@ -29,7 +29,7 @@ function billOf({ usage, sqsRequests, invocations, wiring, side, tables, clock }
     .map(
       (item) =>
         (itemSize(item) + ITEM_OVERHEAD) *
-        (item.expires ? (Number(item.expires.N) - clock.now() / 1000) / 86_400 : ROW_DAYS),
+        (item.expires ? (Number(item.expires.N) - clock.now() / 1000) / 86_400 : PEER_ROW_DAYS),
     )
   const storage = (sum(byteDays) / MONTH_DAYS / 1e9) * (PRICES.storedGbMonth + PRICES.recoveryGbMonth)
   const dynamo = usage.writeUnits * PRICES.writeUnits + usage.readUnits * PRICES.readUnits

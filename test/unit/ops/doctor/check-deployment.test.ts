@@ -232,13 +232,20 @@ describe('the `doctor` command', () => {
     expect(findingOf(withQueue(facts))).toEqual({ text: expect.stringMatching(wrong), fix })
   })
 
-  it('offers fixes for short DLQ retention and for a missing TTL', () => {
+  it('offers a fix for short DLQ retention, but not for a missing TTL', () => {
     const days14 = { kind: 'queue', url: urlOf('shop-dead.fifo'), attributes: { MessageRetentionPeriod: '1209600' } }
     const short = findingOf(withDead({ retentionSeconds: 345_600 }))
     expect(short).toEqual({ text: expect.stringMatching(/for 4 days, less than the 14 days/), fix: days14 })
-    const ttl = { kind: 'time-to-live', table: 'orders', attribute: 'expires' }
     const kept = findingOf(withTable({ timeToLive: undefined }))
-    expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: ttl })
+    expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: undefined })
+  })
+
+  it('leaves a disabled mapping of the relay to the operator if another Region may have taken over', () => {
+    const global = withTable({ hasReplicas: true })
+    const findings = checkDeployment({ ...sound, ...global, ...withMapping({ state: 'Disabled' }) })
+    const disabled = findings.find(({ wrong }) => wrong === 'is disabled')
+    expect(disabled?.command).toMatch(/^a failover .* out of order.*: aws lambda .* --enabled$/)
+    expect(disabled).not.toHaveProperty('fix')
   })
 
   const ledgerWith = (more: Partial<TableFacts>) =>
@@ -342,7 +349,7 @@ describe('for customized deployments, `doctor`', () => {
     ['a large outbox table that the scheduled `verify` scans within a day', verified(0.9, withTable(load(3e8)))],
     [
       'an outbox table just below the size limit of the scheduled `verify`',
-      verified(undefined, withTable(load(340 * 604_800))),
+      verified(undefined, withTable(load(200 * 21 * 86_400))),
     ],
     ['an outbox table with enough read capacity for the scheduled `verify`', verified(0.1, withTable(load(1e6, 10)))],
     [
@@ -448,7 +455,7 @@ describe('for customized deployments, `doctor`', () => {
       'gives advice if the outbox table is too large for the scheduled `verify`',
       'advice',
       /more than the verifier reads/,
-      verified(undefined, withTable(load(350 * 604_800))),
+      verified(undefined, withTable(load(210 * 21 * 86_400))),
     ],
     [
       'gives advice if the outbox table has little read capacity for the scheduled `verify`',
@@ -479,7 +486,7 @@ describe('for customized deployments, `doctor`', () => {
     ],
     [
       'has a disabled event source mapping',
-      /^change it in your own tool.* next deployment: aws /,
+      /^a move .* enable it where you deploy the function, or: aws /,
       own(TRUSTS, { state: 'Disabled' }),
     ],
     [
@@ -572,7 +579,6 @@ describe('with a global table and internal relay queues, `doctor`', () => {
       'a disabled event source mapping for the internal timer queue',
       '(wake) is disabled',
       { relayMappings: [over, { ...wake, state: 'Disabled' }, stream] },
-      { Enabled: true },
     ],
     [
       'a batch size above 1 for the internal FIFO queue',
