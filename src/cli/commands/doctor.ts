@@ -74,7 +74,7 @@ export function doctorCommand(io: Io): Command {
     },
   )
     .option('--strict', 'exit with 1 for advice too')
-    .option('--fix', 'with --yes: fix what can be changed in place')
+    .option('--fix', 'with --yes: fix what can safely be changed in place')
     .option('--yes', 'with --fix: do it')
 }
 

@@ -1,4 +1,3 @@
-import { UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
 import { UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
 import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { errorName } from '../../base/errors.ts'
@@ -17,7 +16,7 @@ export type AppliedFix = {
 }
 
 /**
- * Applies the fixes of `doctor --fix`, then calls `check` to confirm them. It changes only the settings of tables,
+ * Applies the fixes of `doctor --fix`, then calls `check` to confirm them. It changes only the settings of
  * queues and event source mappings, never stored data. Never throws.
  */
 export async function fixDeployment(
@@ -54,11 +53,6 @@ function merge(a: Fix, b: Fix): Fix {
 
 async function apply({ dynamo, sqs }: OutboxSystem, fix: Fix): Promise<void> {
   switch (fix.kind) {
-    case 'time-to-live': {
-      const specification = { Enabled: true, AttributeName: fix.attribute }
-      await dynamo.send(new UpdateTimeToLiveCommand({ TableName: fix.table, TimeToLiveSpecification: specification }))
-      return
-    }
     case 'queue':
       await sqs.send(new SetQueueAttributesCommand({ QueueUrl: fix.url, Attributes: fix.attributes }))
       return

@@ -31,10 +31,8 @@ export function checkHints(deployment: Deployment): readonly Finding[] {
   return (Object.keys(HINT_QUEUES) as HintSetting[]).flatMap((setting) => checkQueue(deployment, setting))
 }
 
-function checkQueue(
-  { relay, sweeper, hintQueues, relayMappings }: Deployment,
-  setting: HintSetting,
-): readonly Finding[] {
+function checkQueue(deployment: Deployment, setting: HintSetting): readonly Finding[] {
+  const { relay, sweeper, hintQueues, relayMappings } = deployment
   const { name, fifo } = HINT_QUEUES[setting]
   const { without, unread } = EFFECTS[setting]
   const variable = VARIABLES[setting]
@@ -57,7 +55,13 @@ function checkQueue(
   const isShared =
     sweeper === undefined || sweeper.environmentError !== undefined || sweeper.environment[variable] === url
   return [
-    ...checkHintMapping(`mapping for ${name}`, mapping, hintBatchSize(setting, mapping.maxConcurrency), unread),
+    ...checkHintMapping(
+      deployment,
+      `mapping for ${name}`,
+      mapping,
+      hintBatchSize(setting, mapping.maxConcurrency),
+      unread,
+    ),
     ...(isShared
       ? []
       : found('warning', 'is not the same for relay and sweeper', 'The sweeper repeats work of the relay.')),

@@ -18,7 +18,6 @@ const MAX_AGE_SECONDS = 82_800
 const DAY_SECONDS = 86_400
 
 const ONLY_SWEEPER = 'Only the sweeper delivers events, up to 3 minutes late.'
-const MAY_BE_MOVING = 'A move of a handler disables a mapping on purpose: keep it disabled until the move is done.'
 const NOT_HANDLED = 'No event is handled. Messages stay in the queue until they expire.'
 const DELETES =
   'Events are lost: Lambda deletes the whole batch, also the messages that must be retried or must wait. `verify` finds them.'
@@ -27,6 +26,12 @@ const THROWS =
 const MAY_DELETE = `Events are lost, unless the function has ${VARIABLES.consumer} without ${VARIABLES.batchItemFailures}. Its variables were not read. \`verify\` finds lost events.`
 const SKIPS = 'Lambda does not repeat a record that has failed. The sweeper delivers its event, up to 3 minutes late.'
 const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer events, up to 3 minutes late.'
+
+/* A procedure can disable a mapping on purpose. `doctor --fix` cannot tell, so it leaves such a mapping to the operator. */
+const MAY_BE_MOVING =
+  'a move of a handler or a restore disables a mapping on purpose, and enabling it too early runs events out of order or twice. If neither is in progress, enable it where you deploy the function, or'
+const MAY_HAVE_FAILED_OVER =
+  'a failover disables the mappings of the relay on purpose, because two senders could deliver events out of order. If no other Region has taken over'
 
 /** Checks the event source mapping between the stream of the outbox table and the relay. */
 export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
@@ -41,7 +46,8 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   const resource = `mapping of the relay (${current.id})`
   const { retries = -1, maxAgeSeconds = -1, bisects, filters, encryptsFilters } = current
   const settings: readonly Setting[] = [
-    ...commonSettings(current, ONLY_SWEEPER, SKIPS),
+    enabledSetting(current, ONLY_SWEEPER, relayRisk(deployment)),
+    reportsFailuresSetting(current, SKIPS),
     {
       isRight: retries >= 0 && retries <= 100,
       wrong: `retries a failing batch ${retries < 0 ? 'without a limit' : `up to ${retries} times`}`,
@@ -92,7 +98,10 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
 
   return [first, ...others.filter(isEnabled)].flatMap((mapping) => {
     const resource = `mapping of consumer ${name} (${mapping.id})`
-    const settings = commonSettings(mapping, `${NOT_HANDLED} ${MAY_BE_MOVING}`, effectOf(mapping))
+    const settings = [
+      enabledSetting(mapping, NOT_HANDLED, MAY_BE_MOVING),
+      reportsFailuresSetting(mapping, effectOf(mapping)),
+    ]
     return [
       ...findWrong(resource, mapping.id, settings),
       ...checkNoFilter(resource, mapping, ownFunction),
@@ -202,6 +211,7 @@ function filterSetting(deployment: Deployment, filters: readonly string[]): Sett
 
 /** Checks the event source mapping of an SQS queue that the relay uses to invoke itself. */
 export function checkHintMapping(
+  deployment: Deployment,
   resource: string,
   mapping: MappingFacts,
   batchSize: number,
@@ -214,53 +224,59 @@ export function checkHintMapping(
     property: 'batchSize',
     change: { BatchSize: batchSize },
   }
-  return findWrong(`${resource} (${mapping.id})`, mapping.id, [enabledSetting(mapping, effect), batches])
+  const enabled = enabledSetting(mapping, effect, relayRisk(deployment))
+  return findWrong(`${resource} (${mapping.id})`, mapping.id, [enabled, batches])
+}
+
+/** In a single Region, enabling the relay does no harm, because the sweeper sends the same events anyway. */
+function relayRisk({ outboxTable }: Deployment): string | undefined {
+  return outboxTable?.hasReplicas ? MAY_HAVE_FAILED_OVER : undefined
 }
 
 /** A setting of an event source mapping that `doctor` checks, and the change that fixes it if it is wrong. */
 type Setting = Pick<Finding, 'wrong' | 'effect' | 'property'> & {
   readonly isRight: boolean
   readonly change: MappingChange
+  /** When the change does harm. If set, `doctor` prints this before the command, and never makes the change itself. */
+  readonly risk?: string | undefined
 }
 
 export function isEnabled({ state }: MappingFacts): boolean {
   return ['Enabled', 'Enabling', 'Creating', 'Updating'].includes(state)
 }
 
-function enabledSetting(mapping: MappingFacts, effect: string): Setting {
+function enabledSetting(mapping: MappingFacts, effect: string, risk: string | undefined): Setting {
   return {
     isRight: isEnabled(mapping),
     wrong: `is ${mapping.state.toLowerCase()}`,
     effect,
     property: 'enabled',
     change: { Enabled: true },
+    risk,
   }
 }
 
-function commonSettings(mapping: MappingFacts, disabledEffect: string, partialEffect: string): readonly Setting[] {
-  return [
-    enabledSetting(mapping, disabledEffect),
-    {
-      isRight: mapping.reportsFailures,
-      wrong: 'does not report partial batch failures',
-      effect: partialEffect,
-      property: 'reportBatchItemFailures',
-      change: { FunctionResponseTypes: ['ReportBatchItemFailures'] },
-    },
-  ]
+function reportsFailuresSetting(mapping: MappingFacts, effect: string): Setting {
+  return {
+    isRight: mapping.reportsFailures,
+    wrong: 'does not report partial batch failures',
+    effect,
+    property: 'reportBatchItemFailures',
+    change: { FunctionResponseTypes: ['ReportBatchItemFailures'] },
+  }
 }
 
 function findWrong(resource: string, id: string, settings: readonly Setting[]): readonly Finding[] {
   return settings
     .filter(({ isRight }) => !isRight)
-    .map(({ wrong, effect, property, change }) => ({
+    .map(({ wrong, effect, property, change, risk }) => ({
       severity: 'error',
       resource,
       wrong,
       effect,
       property: `${property} of the EventSourceMapping`,
-      ...shellFix(`aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`),
-      fix: { kind: 'mapping', id, change },
+      ...shellFix(`aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`, risk),
+      ...(risk === undefined && { fix: { kind: 'mapping', id, change } }),
     }))
 }
 

@@ -89,6 +89,7 @@ function checkShape(
         'the keys of a table cannot be changed. Create a table with another name, in your stack or with the command `install`, and deploy your functions with that name',
     })
 
+  // `doctor --fix` never turns on TTL, because it cannot tell whether items of the app have that attribute too.
   if (facts.timeToLive !== timeToLiveAttribute)
     findings.push({
       severity: 'warning',
@@ -98,13 +99,10 @@ function checkShape(
       property: 'timeToLiveAttribute of the table',
       ...shellFix(
         `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
-        facts.timeToLive && `first turn off the time to live on \`${facts.timeToLive}\`, and wait an hour. Then`,
+        facts.timeToLive === undefined
+          ? `if no item of your app has its own \`${timeToLiveAttribute}\``
+          : `first turn off the time to live on \`${facts.timeToLive}\`, and wait an hour. Then`,
       ),
-      // Offer an automatic fix only if TTL is off. Switching the TTL attribute takes two changes, and DynamoDB allows
-      // only one per hour.
-      ...(facts.timeToLive === undefined
-        ? { fix: { kind: 'time-to-live', table: name, attribute: timeToLiveAttribute } as const }
-        : {}),
     })
 
   return findings

@@ -207,7 +207,7 @@ export type Finding = {
   readonly command: string
   /** The trailing part of `command` that can be pasted into a shell, if there is one. */
   readonly shell?: string
-  /** The change that `doctor --fix` makes. Absent if AWS cannot change this setting in place. */
+  /** The change that `doctor --fix` makes. Absent if AWS cannot make it in place, or if it could do harm. */
   readonly fix?: Fix
   /**
    * Set if another tool, such as SAM, deploys this function or mapping. That tool's next deployment would undo a fix
@@ -269,7 +269,6 @@ export function uncheckedFinding({ resource, reason, advice, note }: UncheckedRe
  * stay as they are.
  */
 export type Fix =
-  | { readonly kind: 'time-to-live'; readonly table: string; readonly attribute: string }
   | { readonly kind: 'mapping'; readonly id: string; readonly change: MappingChange }
   | { readonly kind: 'queue'; readonly url: string; readonly attributes: Readonly<Record<string, string>> }
 

@@ -1,4 +1,4 @@
-import { DescribeTableCommand, DynamoDBClient, UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
+import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { SNSClient } from '@aws-sdk/client-sns'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
@@ -177,10 +177,7 @@ async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Prom
   command.role = 'Reader'
   for (const line of looks) await type(`${line} --outbox-table ${aws.outboxTable}`)
 
-  // Misconfigures the tables' TTL and the DLQ's retention, so that `doctor --fix` has something to repair.
-  const TimeToLiveSpecification = { Enabled: false, AttributeName: 'expires' }
-  for (const TableName of [aws.outboxTable, aws.ledgerTable])
-    await aws.dynamo.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))
+  // Misconfigures the DLQ's retention, so that `doctor --fix` has something to repair.
   await aws.sqs.send(
     new SetQueueAttributesCommand({ QueueUrl: deadLetterQueueUrl, Attributes: { MessageRetentionPeriod: '3600' } }),
   )

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { fixDeployment } from '../../../src/cli/doctor/fix-deployment.ts'
 import { readAlarms, readTopics } from '../../../src/cli/doctor/read-alarms.ts'
 import { checkAlarms } from '../../../src/ops/doctor/check-alarms.ts'
-import { checkQueueMappings } from '../../../src/ops/doctor/check-mappings.ts'
+import { checkHintMapping } from '../../../src/ops/doctor/check-mappings.ts'
 import { resetCommand } from '../../support/command-line.ts'
 import { awsError } from '../../support/faults/faults.ts'
 
@@ -104,19 +104,14 @@ describe('the alarm checks of `doctor`', () => {
 
 it('`doctor --fix` reports "fixed" only after a second check confirms the change', async () => {
   const check = (state: string) =>
-    checkQueueMappings({
-      name: 'c',
-      handlerName: 'f',
-      queue: { arn: 'q' },
-      mappings: [{ id: 'm', sourceArn: 'q', state, filters: [] }],
-    } as never)
+    checkHintMapping({} as never, 'mapping', { id: 'm', state, batchSize: 10 } as never, 1, '')
   const send = vi.spyOn(LambdaClient.prototype, 'send').mockRejectedValue(awsError('ResourceInUseException') as never)
   const system = { dynamo: { config: { region: async () => REGION } } } as never
   const fix = async () =>
     (await fixDeployment(system, check('Disabled'), async () => check('Enabled'))).map(({ outcome }) => outcome)
   send.mockResolvedValueOnce({} as never)
   expect(await fix()).toEqual(['fixed', 'unconfirmed'])
-  const input = { UUID: 'm', Enabled: true, FunctionResponseTypes: ['ReportBatchItemFailures'] }
+  const input = { UUID: 'm', Enabled: true, BatchSize: 1 }
   expect(send.mock.calls).toMatchObject([[{ input }]])
   expect(await fix()).toEqual(['refused', 'refused'])
 })

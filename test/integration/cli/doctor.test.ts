@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { CreateTableCommand, DeleteItemCommand, ScanCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { LambdaClient, UpdateEventSourceMappingCommand } from '@aws-sdk/client-lambda'
 import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
@@ -54,6 +55,8 @@ async function serveLambda() {
     accepted: [] as number[],
     refused: 0,
     disabled: new Set<string>(),
+    /** The mappings that do not report partial batch failures. */
+    unreporting: new Set<string>(),
     own: {},
     ownError: '',
     settings: {},
@@ -77,13 +80,12 @@ async function serveLambda() {
     if (method === 'PUT' && UUID === 'of-own') FunctionResponseTypes.push('ReportBatchItemFailures')
     if (pathname.endsWith('/own/configuration'))
       return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
-    if (method === 'PUT') lambda.disabled.delete(UUID)
+    if (method === 'PUT') lambda.unreporting.delete(UUID)
     if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30, ...lambda.settings }
+    const responses = lambda.unreporting.has(UUID) ? [] : ['ReportBatchItemFailures']
     const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
     return {
-      EventSourceMappings: [
-        { UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'], ...lambda.mapping },
-      ],
+      EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: responses, ...lambda.mapping }],
     }
   }
   // Record when the client sends each request. Arrival times would bunch up on a busy machine and cause false
@@ -182,7 +184,9 @@ it('`doctor` names an action that the ledger has denied to a consumer', async ()
     if (action && pk && sk) await client.send(new DeleteItemCommand({ TableName: tableName, Key: { pk, sk } }))
 
   expect(code).toBe(EXIT.incomplete)
-  expect(out.replaceAll(/\s+/g, ' ')).toMatch(/✗ ledger table \S+ denied dynamodb:BatchGetItem .* allow dynamodb:BatchGetItem/)
+  expect(out.replaceAll(/\s+/g, ' ')).toMatch(
+    /✗ ledger table \S+ denied dynamodb:BatchGetItem .* allow dynamodb:BatchGetItem/,
+  )
 })
 
 it('`doctor` fails on advisory findings only with --strict', async () => {
@@ -518,7 +522,7 @@ it('`doctor` reports a metric math alarm once, not once per metric', async () =>
 
 it('`doctor` exits with 1 while a resource is misconfigured', async () => {
   const { lambda } = await deploy(1)
-  lambda.disabled.add('function-0')
+  lambda.unreporting.add('function-0')
   expect((await doctor()).code).toBe(EXIT.incomplete)
   expect(await doctor('--fix', '--yes')).toMatchObject({
     code: EXIT.ok,
@@ -531,11 +535,11 @@ it('`doctor` exits with 1 while a resource is misconfigured', async () => {
 it('`doctor --fix` does not change a consumer that may belong to another outbox', async () => {
   const outbox = { kind: 'outbox', outboxTable: world.aws.outboxTable, relay: 'relay', sweeper: 'sweeper' }
   const { lambda } = await deploy(1, { 'Blue/Outbox': outbox, 'Green/Outbox': outbox })
-  lambda.disabled.add('function-0')
+  lambda.unreporting.add('function-0')
   expect((await doctor('--system', 'Blue', '--fix', '--yes')).out).toContain('--with-consumer Shop/c0')
-  expect(lambda.disabled.size).toBe(1)
+  expect(lambda.unreporting.size).toBe(1)
   await doctor('--system', 'Blue', '--fix', '--yes', '--with-consumer', 'Shop/c0')
-  expect(lambda.disabled.size).toBe(0)
+  expect(lambda.unreporting.size).toBe(0)
 })
 
 it("`doctor` prints a note when a handler's event type is not routed to its queue", async () => {
@@ -618,12 +622,18 @@ it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit",
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
 })
 
-it("`doctor --fix` says that a move disables a mapping on purpose, and to change the stack's code", async () => {
+it("`doctor --fix` corrects a consumer's disabled mapping, but only prints the command that enables it", async () => {
   const { lambda } = await deploy(1)
   lambda.disabled.add('function-0')
-  for (const flags of [['--fix'], ['--fix', '--yes']])
-    expect((await doctor(...flags)).out.replace(/\s+/g, ' ')).toMatch(/disables a mapping on purpose.*stack's code/)
-  expect(lambda.disabled.size).toBe(0)
+  lambda.unreporting.add('function-0')
+  const send = vi.spyOn(LambdaClient.prototype, 'send')
+
+  const { code, out } = await doctor('--fix', '--yes')
+
+  const updates = send.mock.calls.flatMap(([one]) => (one instanceof UpdateEventSourceMappingCommand ? one.input : []))
+  expect(updates).toEqual([{ UUID: 'function-0', FunctionResponseTypes: ['ReportBatchItemFailures'] }])
+  expect(code).toBe(EXIT.incomplete)
+  expect(out.replace(/\s+/g, ' ')).toMatch(/disables a mapping on purpose.* out of order.* --enabled .*stack's code/)
 })
 
 it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {

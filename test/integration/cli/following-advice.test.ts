@@ -145,16 +145,17 @@ it.each([
   expect(await items()).toEqual([ITEM])
 })
 
-it("`doctor --fix` warns about the app's items in its dry run, and turns on TTL only with --yes", async () => {
+it("`doctor --fix` never turns on TTL, and prints the command with its risk for the app's items", async () => {
   const { run, useAppTable } = await openShop()
   const { items, ttl } = await useAppTable('ledgerTable', LEDGER_TABLE)
 
-  expect((await run('doctor --fix')).out.replace(/\s+/g, ' ')).toContain('deletes those whose `expires` has passed')
-  expect(await ttl()).toMatchObject({ TimeToLiveStatus: 'DISABLED' })
+  const { code, out } = await run('doctor --fix --yes')
 
-  expect((await run('doctor --fix --yes')).out).toContain('fixed: ledger table')
-  expect((await run('doctor --fix --yes')).out).not.toContain('fixed: ledger table')
-  expect(await ttl()).toMatchObject({ AttributeName: 'expires' })
+  expect(code).toBe(EXIT.incomplete)
+  expect(out.replace(/\s+/g, ' ')).toMatch(
+    /deletes those whose `expires` has passed.* aws dynamodb update-time-to-live /,
+  )
+  expect(await ttl()).toMatchObject({ TimeToLiveStatus: 'DISABLED' })
   expect(await items()).toEqual([ITEM])
 })
 
