@@ -127,7 +127,7 @@ async function generatedFigures(
   await (await writerOf(main, { '~standard': { ...schema['~standard'], validate } }, data, 1).prepare())()
 
   const ours = writerOf(main, schema, data, writes)
-  const againstOne = await ratioOf(ours, validations, writes)
+  const againstOne = await ratioOf(ours, validations, writes, PRECISE)
   const againstReleased = await ratioOf(ours, writerOf(released, schema, data, writes), writes)
   return [
     { key: `schema${key}Runs`, label: `${label}, runs of the schema`, value: runs, ...(bound && { bound }) },
