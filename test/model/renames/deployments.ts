@@ -17,6 +17,8 @@ export type Run = { readonly name: string; readonly event: Event; readonly proce
 type Options = Partial<FaultPlan> & {
   readonly runner: (typeof RUNNERS)[number]
   readonly isStandard?: boolean
+  /** Default: 2. */
+  readonly workers?: number
   readonly first: readonly HandlerSpec[]
   readonly handler?: (name: string) => HandlerOptions
 }
