@@ -22,8 +22,8 @@ export type Message = {
   readonly body: string
   readonly attributes: Readonly<Record<string, SqsAttribute>>
   readonly queueArn: string
-  /** The `via` of the ledger rows that this message creates. A stored message has none, because its rows exist. */
-  readonly via?: string | undefined
+  /** The `queueMark` of the ledger rows that this message creates. A stored message has none, because its rows exist. */
+  readonly queueMark?: string | undefined
   /**
    * Messages with the same `group` are handled in order. On a standard queue, only duplicates of the same event share a
    * group.

@@ -30,7 +30,7 @@ type Reader = {
   /** The handler that asks. */
   readonly name: string
   readonly event: Event
-  readonly via: VersionWatch['via']
+  readonly queueMark: VersionWatch['queueMark']
   readonly list: readonly ListedVersion[]
   readonly now: number
 }
@@ -47,7 +47,7 @@ export function rivalRows(read: readonly (LedgerRow | undefined)[], reader: Read
 }
 
 function originOf(row: LedgerRow, all: readonly LedgerRow[], reader: Reader): RivalRow['origin'] {
-  if (reader.via === undefined) return 'delivered'
+  if (reader.queueMark === undefined) return 'delivered'
 
   if (!cameThisWay(row, reader)) {
     const own = reader.list.filter(({ handlers }) => handlers.some(({ name }) => name === row.name))
@@ -58,10 +58,10 @@ function originOf(row: LedgerRow, all: readonly LedgerRow[], reader: Reader): Ri
   return row.version !== undefined || hasTakenOver ? 'delivered' : 'given'
 }
 
-/** Some stored rows have no `via`. Their version must then have run on this queue. */
-function cameThisWay(row: LedgerRow, { name, via, list }: Reader): boolean {
-  if (row.via === undefined) return row.version === undefined || list.some(({ id }) => id === row.version)
+/** Some stored rows have no `queueMark`. Their version must then have run on this queue. */
+function cameThisWay(row: LedgerRow, { name, queueMark, list }: Reader): boolean {
+  if (row.queueMark === undefined) return row.version === undefined || list.some(({ id }) => id === row.version)
 
   const isSameConsumer = row.name.startsWith(name.slice(0, name.indexOf('/') + 1))
-  return row.via === via?.own || (isSameConsumer && row.via === via?.other)
+  return row.queueMark === queueMark?.own || (isSameConsumer && row.queueMark === queueMark?.other)
 }

@@ -67,7 +67,7 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
   if ('status' in read) return read
 
   const now = clock.now()
-  const rows = rivalRows(read, { name: claim.name, event, via: versions.via, list, now })
+  const rows = rivalRows(read, { name: claim.name, event, queueMark: versions.queueMark, list, now })
   const verdict = decide({ task, claim, ...withoutForeign(byVersion, rows), now, random: clock.random })
   if (verdict.status !== 'replace') return verdict
 

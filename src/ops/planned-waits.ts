@@ -176,7 +176,17 @@ export function headwayText(state: string, { turn, pages }: Headway): string {
  * paginated handler's cursor often contains a customer's key, so it is included only if `data` is true.
  */
 export function shownRow(row: HandlerState, data = false): HandlerState {
-  const { cursor, firstCursor: _, streak: __, via: ___, digests: _digests, turn, failure, deferral, ...unchanged } = row
+  const {
+    cursor,
+    firstCursor: _,
+    streak: __,
+    queueMark: ___,
+    digests: _digests,
+    turn,
+    failure,
+    deferral,
+    ...unchanged
+  } = row
   return {
     ...unchanged,
     state: stateNameOfRow(row),
