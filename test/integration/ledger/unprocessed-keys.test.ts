@@ -28,7 +28,7 @@ function partly(shop: WiredShop, processed: (all: number) => number, ms = 0): Wi
 
 /** A redriven dead letter of the first of these handlers, behind which the rest of its group is parked. */
 async function openHold(names: readonly string[], events: number, timeoutMs = MINUTE): Promise<WiredShop> {
-  const shop = openWiredShop({ names, timeoutMs })
+  const shop = openWiredShop({ names, timeoutMs, canExit: true })
   shop.failOnly(`${names[0]} 1`)
   await shop.order(upTo(events), 'g')
   shop.fix()

@@ -99,16 +99,16 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect([app.doneBy('stock'), await app.unverified()]).toEqual([[2, 4], 0])
     })
 
-    it('keeps the alarm on for ten days, also for the events that have expired', async () => {
+    it('keeps the alarm on for 24 days, also for the events that have expired', async () => {
       const app = await rollBack()
-      for (let day = 1; day <= 10; day += 1) {
+      for (let day = 1; day <= 24; day += 1) {
         expect(await app.unverified()).toBe(1 + day)
         await app.order(`day ${day}`, DAY)
         for (const item of app.rows.items())
           if (Number(item['expires']?.N) * 1000 < app.clock.now()) app.rows.delete(item['pk']?.S ?? '', item['sk']?.S)
       }
       expect((await app.status()).concerns.map(({ text }) => text).join()).toContain('the first expired on')
-      expect(await app.verify()).toMatchObject({ unaccounted: 12 })
+      expect(await app.verify()).toMatchObject({ unaccounted: 26 })
 
       await app.confirm()
       expect(await app.alarms()).toEqual(QUIET)
