@@ -25,8 +25,8 @@ async function open() {
 
 it.each([
   { days: 30, group: undefined, expected: 2 },
-  { days: 7, group: undefined, expected: 2 },
-  { days: 6, group: undefined, expected: 1 },
+  { days: 21, group: undefined, expected: 2 },
+  { days: 20, group: undefined, expected: 1 },
   { days: 30, group: 'ana', expected: 2 },
   { days: 29, group: 'ana', expected: 1 },
 ])('a key with the group $group gives $expected bonuses if it is repeated after $days days', async (plan) => {
@@ -63,8 +63,8 @@ it("short skips add up, scan once a day, and leave the ledger and the user's tab
     if (Object(request.input).FilterExpression?.includes('#expires')) scans += 1
     return next(request)
   })
-  for (let n = 0; n < 24; n++) await aws.advanceTime(8 * HOUR)
-  expect([scans, await count(aws.outboxTable)]).toEqual([8, 0])
+  for (let n = 0; n < 66; n++) await aws.advanceTime(8 * HOUR)
+  expect([scans, await count(aws.outboxTable)]).toEqual([22, 0])
 
   await aws.advanceTime(60 * DAY)
   expect([await count('shop'), await count(aws.ledgerTable)]).toEqual([1, inLedger])

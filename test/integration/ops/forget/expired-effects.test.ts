@@ -27,11 +27,11 @@ async function openShop({ isHandledHere }: { isHandledHere: boolean }) {
     await shop.run()
     expect(shop.runs.slice(before)).toEqual([`pay ${key}`])
   }
-  /** The effect's row is missing: it has expired by day 8, or else it is in another outbox. */
+  /** The effect's row is missing: it has expired by day 22, or else it is in another outbox. */
   const remnantsOn = async (day: number): Promise<string[]> => {
     waitForDay(day)
     dropRow('effect')
-    if (day > 7) dropRow('cause')
+    if (day > 21) dropRow('cause')
     const { events, remains = [] } = await forget(shop.system, { id }, RELATED)
     expect(events).toHaveLength(2)
     return remains.map(({ text }) => text)
@@ -66,32 +66,32 @@ describe('`forget --related` after a replay of the cause', () => {
   it('is complete if the ledger shows that the row of the effect has expired', async () => {
     const { replayOn, remnantsOn } = await openShop({ isHandledHere: true })
     await replayOn(5, 'cause')
-    expect(await remnantsOn(8)).toEqual([])
+    expect(await remnantsOn(22)).toEqual([])
   })
 
   it('still points to another outbox if the effect is too young to have expired', async () => {
     const { replayOn, remnantsOn } = await openShop({ isHandledHere: true })
     await replayOn(5, 'cause')
-    expect(await remnantsOn(6)).toEqual([ELSEWHERE])
+    expect(await remnantsOn(20)).toEqual([ELSEWHERE])
   })
 
   it('says that an effect without a ledger row may have expired', async () => {
     const { replayOn, remnantsOn } = await openShop({ isHandledHere: false })
     await replayOn(5, 'cause')
-    expect(await remnantsOn(8)).toEqual([UNKNOWN_AGE])
+    expect(await remnantsOn(22)).toEqual([UNKNOWN_AGE])
   })
 
   it('says that an effect that was replayed too may have expired', async () => {
     const { replayOn, remnantsOn } = await openShop({ isHandledHere: true })
     await replayOn(5, 'cause')
     await replayOn(6, 'effect')
-    expect(await remnantsOn(8)).toEqual([UNKNOWN_AGE])
+    expect(await remnantsOn(22)).toEqual([UNKNOWN_AGE])
   })
 
   describe.each(['forget', 'discard'])('that has failed, and that `%s` closes', (command) => {
     it.each([
-      [9, []],
-      [7.5, [UNKNOWN_AGE]],
+      [23, []],
+      [21.5, [UNKNOWN_AGE]],
     ])('dates the effect by the last run on day 1 (day %d)', async (day, remnants) => {
       const { shop, id, waitForDay, replayOn, remnantsOn } = await openShop({ isHandledHere: false })
       shop.handle = fail
