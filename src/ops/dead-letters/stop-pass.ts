@@ -1,7 +1,7 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/members.ts'
-import { isGivenUp, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { isGivenUp, isSkipped, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
@@ -200,7 +200,7 @@ function countDiscarded(
   const types = new Map(events.map(({ id, names, row }) => [id, names?.type ?? row?.summary.type]))
   const precautions = new Set(planned.filter(({ isPrecaution }) => isPrecaution).map(entryKey))
   for (const { last } of closings.filter(({ isClosed }) => isClosed)) {
-    const isPrecaution = last.row === undefined && precautions.has(entryKey(last))
+    const isPrecaution = (last.row === undefined || isSkipped(last.row)) && precautions.has(entryKey(last))
     counter.add({ id: last.id, handler: last.name, state: stateName(last), type: types.get(last.id), isPrecaution })
     // Any other selection that includes `<consumer>/-` also closes the rows of that consumer's handlers.
     if (handler !== undefined && isConsumerWide(handler)) unstopped.add(storedLetter(system, last).item)
@@ -233,6 +233,6 @@ function goesLast({ row, parts }: LedgerEntry): boolean {
 const entryKey = (entry: LedgerEntry): string => `${handlerKey(entry)} ${entry.id}`
 
 function stateName({ row, parts }: LedgerEntry): string {
-  if (row !== undefined) return stateNameOfRow(row)
+  if (row !== undefined) return isSkipped(row) ? 'not started' : stateNameOfRow(row)
   return parts > 0 ? 'unknown' : 'not started'
 }

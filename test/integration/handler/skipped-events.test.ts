@@ -58,6 +58,13 @@ describe('an event that `totals` has skipped, because `audit` had finished it,',
     expect(runsOf(shop, 'totals')).toEqual([])
   })
 
+  it('is left out of that replay once it is discarded', async () => {
+    const { shop, id } = await skip()
+    expect((await typeIn(shop, `discard ${id} --handler c/totals --unfinished --reason done --yes`)).code).toBe(0)
+    await sendMissing(shop, 'totals', { force: true })
+    expect(runsOf(shop, 'totals')).toEqual(['totals 1'])
+  })
+
   it('keeps an older event of its group from being sent alone', async () => {
     const { shop } = await skip('g')
     const [first] = JSON.parse((await typeIn(shop, 'search --source shop --json')).out).events
