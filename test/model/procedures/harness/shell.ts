@@ -15,6 +15,7 @@ const ASKED_FOR = ['--yes', '--reason']
 
 /** `words`: all that the command printed, without frames and line breaks. */
 export type Typed = Ran & { readonly words: string }
+type Account = Pick<Region, 'region' | 'catchUpSweeper' | 'parameters' | 'createdAt'>
 export type ExitCode = number | 'any'
 export type Type = (line: string, code?: ExitCode) => Promise<Typed>
 
@@ -23,7 +24,7 @@ export type Type = (line: string, code?: ExitCode) => Promise<Typed>
  * system clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output. With `isLarge`, each table reports
  * over 16 MB.
  */
-export async function runLine(simulator: Simulator, region: Region, line: string, isLarge = false): Promise<Typed> {
+export async function runLine(simulator: Simulator, region: Account, line: string, isLarge = false): Promise<Typed> {
   await region.catchUpSweeper()
   const operator = simulator.spawn('operator')
   const sqs = simulator.sqs.clientFor(operator)

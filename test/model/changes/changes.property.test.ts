@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { TRIES_ALL } from '../runs.ts'
+import { holds } from '../simulator/holds.ts'
+import { BY_HAND, DONE, type Tally } from './oracle.ts'
+import { plans, type Runner } from './plan.ts'
+import { play } from './play.ts'
+
+const PROCEDURES = ['add', 'remove', 'rename', 'split', 'merge', 'canary', 'roll back', 'roll forward', 'repair']
+const MODELS: readonly { runner: Runner; histories: number; procedures: readonly string[] }[] = [
+  { runner: 'consumer', histories: 25, procedures: [...PROCEDURES, 'move', 'replay'] },
+  { runner: 'worker', histories: 20, procedures: PROCEDURES },
+]
+
+it.each(MODELS)(
+  'in a $runner, each piece of work is done once if the operator follows the guide through any mix of changes',
+  { timeout: 1_800_000 },
+  async ({ runner, histories, procedures }) => {
+    const tally: Tally = new Map()
+    await holds(plans, histories, (plan) => play(runner, plan, tally))
+    if (process.env['MODEL_TALLY']) process.stdout.write(`${runner}: ${JSON.stringify(Object.fromEntries(tally))}\n`)
+    if (!TRIES_ALL) return
+
+    expect(procedures.filter((one) => !tally.has(one))).toEqual([])
+    // The model would prove little if the commands left much of the work to the operator.
+    expect(tally.get(BY_HAND) ?? 0).toBeLessThan((tally.get(DONE) ?? 0) / 100)
+  },
+)

@@ -1,0 +1,89 @@
+import type { DeadLetters, RedriveOutcome, ReplaySummary, VerifyResult } from '../../../src/ops/index.ts'
+import { add } from './oracle.ts'
+import { ask, EVENT_ID, lookUp } from './shell.ts'
+import type { Doer, Handlers } from './versions.ts'
+import type { World } from './world.ts'
+
+/*
+ * The commands that send events again, each with what the manual says about the events that it keeps. The operator first
+ * types it without `--force`, so a command that repeats work by itself is found out. No work here depends on the order.
+ */
+
+type Redriven = { readonly outcomes: readonly RedriveOutcome[]; readonly warnings?: readonly string[] }
+
+export const CONFIRM = '--reason "by the guide" --yes'
+
+/** The handlers that have dead or parked events. A worker's dead row names one, and has the others if you ask for it. */
+export async function readDeadNames(world: World): Promise<ReadonlySet<string>> {
+  const { items } = await ask<DeadLetters>(world, 'dead-letters --each')
+  if (world.runner === 'consumer' || items.length === 0) return new Set(items.map(({ handler }) => handler))
+
+  const stated = new Set(items.map(({ reason }) => `--handler ${reason.slice(0, reason.indexOf(':'))}`))
+  const named = await ask<DeadLetters>(world, `dead-letters --each ${[...stated].join(' ')}`)
+  return new Set(named.items.flatMap(({ handlers = [] }) => handlers))
+}
+
+/** Discards those of the events whose work is done, for the handler `name`. Returns those. */
+async function discardDone(world: World, name: string, doer: Doer, ids: readonly string[]): Promise<readonly string[]> {
+  const done = lookUp(world, doer, ids)
+  if (done.length > 0) await ask(world, `discard ${done.join(' ')} --handler ${name} --unfinished --scan ${CONFIRM}`)
+  return done
+}
+
+/** "Events that a redrive keeps", for the events of the handler `name`. Returns the replays that it has printed. */
+export async function redrive(world: World, deployed: Handlers, name: string, as?: string): Promise<readonly string[]> {
+  let line = `redrive --handler ${name}${as === undefined ? '' : ` --as ${as}`}`
+  let { outcomes } = await ask<Redriven>(world, `${line} --yes`)
+  const keptFor = (words: string): readonly string[] =>
+    outcomes.filter(({ outcome, note }) => outcome === 'kept' && note?.includes(words)).map(({ id }) => id)
+
+  if (keptFor('--out-of-order').length > 0) {
+    line += ' --out-of-order'
+    outcomes = (await ask<Redriven>(world, `${line} --yes`)).outcomes
+  }
+
+  // A worker's handlers share a row. It is kept for any of them, and needs a redrive even if none of them does.
+  const forced = new Set(keptFor('--force'))
+  for (const [receiver, doer] of deployed) {
+    const finished = keptFor(`finished it. If ${receiver} does`)
+    const discarded = await discardDone(world, receiver === as ? name : receiver, doer, finished)
+    if (world.runner === 'consumer') for (const id of discarded) forced.delete(id)
+    else if (finished.length > 0 && as === undefined) line += ` --handler ${receiver}`
+  }
+  if (forced.size === 0) return []
+
+  const ids = [...forced].join(' ')
+  const { warnings = [] } = await ask<Redriven>(world, `${line} ${ids} --force --out-of-order --yes`)
+  return warnings.flatMap((warning) => /replay [0-9a-f].* --missing/.exec(warning)?.[0] ?? [])
+}
+
+/** "Events that a repair keeps", for a `replay --missing` to the handler `name`. */
+export async function replayMissing(world: World, command: string, name: string, doer: Doer): Promise<void> {
+  add(world.tally, 'replay')
+  const line = `${command} --scan --out-of-order`
+  const { leftBecause } = await ask<ReplaySummary>(world, `${line} --yes`)
+  await world.calm()
+  if (!leftBecause?.['may-repeat']) return
+
+  const { events = [] } = await ask<ReplaySummary>(world, `${line} --force`)
+  const kept = events.flatMap(({ id, outcome }) => (outcome === 'planned' && id) || [])
+  if ((await discardDone(world, name, doer, kept)).length < kept.length) await ask(world, `${line} --force --yes`)
+}
+
+/** The same for `verify --repair`. Only with `--force` does it send what a worker's handler has missed in a canary. */
+export async function repair(world: World, deployed: Handlers): Promise<void> {
+  add(world.tally, 'repair')
+  const line = 'verify --after-seconds 0 --repair --out-of-order'
+  const { repaired, unrepaired } = await ask<VerifyResult>(world, `${line} --yes`)
+  if (repaired) await world.calm()
+  if (world.runner === 'consumer' && !unrepaired?.['may-repeat']) return
+
+  const { events, planned, warnings = [] } = await ask<VerifyResult>(world, `${line} --force`)
+  if (!planned?.repaired && !planned?.resent) return
+  for (const [name, doer] of deployed) {
+    const listed = events.filter(({ handlers }) => handlers.includes(name)).map(({ id }) => id)
+    const named = warnings.find((text) => text.startsWith(`${name} may be a new name`))?.match(EVENT_ID) ?? []
+    await discardDone(world, name, doer, [...listed, ...named])
+  }
+  await ask(world, `${line} --force --yes`)
+}
