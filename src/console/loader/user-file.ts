@@ -13,6 +13,8 @@ export type UserFile = {
 
 const AS_UTF_8 = 'Save the file as UTF-8.'
 const FENCE = /^\s*(```|~~~)|\n```/
+/** A comment in a source file can contain a fence. */
+const BLOCK_COMMENT = /\/\*.*?\*\//gs
 
 /**
  * Reads a user's text file: UTF-8, or UTF-16 with a byte order mark, as PowerShell's `>` writes it. It guesses no other
@@ -37,7 +39,11 @@ export function readUserFile(path: string, tolerated: readonly Flaw[]): UserFile
     ],
     ['utf-16', encoding !== 'utf-8', `is saved as UTF-16, which Node.js and esbuild cannot read. ${AS_UTF_8}`],
     ['empty', text.trim() === '', 'is empty.'],
-    ['fence', FENCE.test(text), 'has a Markdown code fence. Keep only what is between its two lines.'],
+    [
+      'fence',
+      FENCE.test(text.replace(BLOCK_COMMENT, '')),
+      'has a Markdown code fence. Keep only what is between its two lines.',
+    ],
   ]
   const [, , cause] = flaws.find(([flaw, isPresent]) => isPresent && !tolerated.includes(flaw)) ?? []
   return { text, fault: cause && `${path} ${cause}` }

@@ -99,6 +99,11 @@ it.each([
   expect(() => readRoutes([save('routes.json', text)])).toThrow(new RegExp(`${RegExp.escape(ending)}$`))
 })
 
+it('a fence in a comment is not blamed if a load fails', () => {
+  const { folder } = openWorkspace({ 'app.ts': '/* Start it with:\n```sh\nnpm run dev\n```\n*/\nexport {}' })
+  expect(loadAdvice(join(folder, 'app.ts'), 'TABLE is not set', ['Pass --env-file.'])).toEqual(['Pass --env-file.'])
+})
+
 it('`map` names a tsconfig.json in UTF-16, whose alias it could not find', async () => {
   const { folder } = openWorkspace({ 'app.ts': "import '@app/events'", 'events.ts': 'export {}' })
   const config = JSON.stringify({ compilerOptions: { paths: { '@app/*': ['./*'] } } })
