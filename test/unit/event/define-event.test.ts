@@ -73,9 +73,16 @@ it('defineEvent keeps the types of a schema in a callback, with type arguments, 
   expectTypeOf(wrap('t', v.number())).toEqualTypeOf<Defined>()
   expectTypeOf<ReturnType<typeof defineEvent<'t', typeof definition.schema>>>().toEqualTypeOf<Defined>()
   expectTypeOf<ReturnType<typeof defineEvent>>().toEqualTypeOf<EventDefinition>()
-  type Given = Parameters<typeof defineEvent>[0]
-  expectTypeOf<{ readonly type: string; readonly schema: StandardSchema }>().toExtend<Given>()
-  expectTypeOf<Given>().toExtend<{ readonly type: string; readonly schema: StandardSchema }>()
+  expectTypeOf<Parameters<typeof defineEvent>>().branded.toEqualTypeOf<
+    [
+      {
+        readonly type: string
+        readonly schema: StandardSchema
+        readonly source?: string | undefined
+        readonly group?: ((data: unknown) => string) | undefined
+      },
+    ]
+  >()
 })
 
 describe('the source and group of a definition', () => {
