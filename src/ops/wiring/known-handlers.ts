@@ -1,7 +1,7 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { Recipient, Recipients } from './recipients.ts'
 import { routesInto } from './unrouted.ts'
-import { subscribedHandlers } from './version-history.ts'
+import { isRestorable, subscribedHandlers } from './version-history.ts'
 
 /** A handler that subscribes, or may subscribe, to an event type. */
 export type KnownHandler = {
@@ -13,8 +13,9 @@ export type KnownHandler = {
    * - `current`: it subscribes in the deployed version, or in the version that last ran.
    * - `possible`: it is deployed, but the deployment's configuration does not list its event types.
    * - `former`: it subscribed in an earlier version, which a rollback could restore.
+   * - `retired`: it subscribed only in versions that are too old for a rollback. It can still have ledger rows.
    */
-  readonly kind: 'current' | 'possible' | 'former'
+  readonly kind: 'current' | 'possible' | 'former' | 'retired'
   /** The queue of its consumer. Absent for workers, and for consumers that are not part of the system. */
   readonly queueUrl?: string
 }
@@ -60,11 +61,17 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   // consumer next runs. So if the event can reach such a consumer, treat all its handlers as possible subscribers.
   const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (!one.hasDeclaredTypes && mayReceive(one))
 
+  const restorableOf = ({ manifests, ledger }: Recipient) =>
+    manifests.filter((one) => isRestorable(one, ledger.clock.now()))
+  const restorableOthers = others.filter((one) => isRestorable(one, one.ledger.clock.now()))
+
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),
-    ...ofConsumers('former', ({ manifests }) => subscribedHandlers(manifests, type)),
-    ...ofOthers('former', others),
+    ...ofConsumers('former', (consumer) => subscribedHandlers(restorableOf(consumer), type)),
+    ...ofOthers('former', restorableOthers),
+    ...ofConsumers('retired', ({ manifests }) => subscribedHandlers(manifests, type)),
+    ...ofOthers('retired', others),
   ])
 }
 

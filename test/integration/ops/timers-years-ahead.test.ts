@@ -127,3 +127,48 @@ describe.each([
     expect([shop.runs, (await check(shop)).ok]).toEqual([['pay timer'], true])
   })
 })
+
+it('`discard` takes precautions only for the handlers of the last 400 days', async () => {
+  const shop = openWiredTimers()
+  for (const name of ['first', 'second', 'third', 'fourth']) {
+    await pass(shop, 300 * DAY)
+    shop.deploy({ names: ['pay', name] })
+    await shop.order([name])
+  }
+
+  const id = await shop.setTimer()
+  await discardRelated(shop.system, { id }, { ...WHY, onEstimate: () => true })
+  const closed = shop.rows.items().flatMap(({ pk, sk }) => (pk?.S === id ? (sk?.S?.match(/c\/\w+/) ?? []) : []))
+  expect(closed.sort()).toEqual(['c/fourth', 'c/pay', 'c/third'])
+})
+
+describe('a handler whose name was last used two years ago is new, so `verify`', () => {
+  async function addAgain(): Promise<WiredTimers> {
+    const shop = openWiredTimers()
+    const run = async (names: string[], key: string, ms: number): Promise<void> => {
+      shop.deploy({ names })
+      await shop.order([key])
+      await pass(shop, ms)
+    }
+    await run(['pay', 'mail'], 'first', DAY)
+    await run(['pay', 'ship'], 'second', YEAR)
+    await run(['pay', 'ship'], 'third', YEAR)
+    await run(['pay', 'ship'], 'before', DAY)
+    await run(['pay', 'ship', 'mail'], 'added', DAY)
+    return shop
+  }
+  const lost = async (shop: WiredTimers) =>
+    (await verify(shop.system, { onEstimate: () => true })).events.map(({ key, handlers }) => `${key} ${handlers}`)
+
+  it('does not report the events from before its return', async () => {
+    expect(await lost(await addAgain())).toEqual([])
+  })
+
+  it('reports what it misses after a rollback', async () => {
+    const shop = await addAgain()
+    shop.deploy({ names: ['pay', 'ship'] })
+    await shop.order(['missed'])
+    await pass(shop, DAY)
+    expect(await lost(shop)).toEqual(['missed c/mail'])
+  })
+})
