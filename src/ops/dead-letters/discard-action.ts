@@ -6,10 +6,11 @@ import type { LetterTarget, Resolution, ResolveLetters } from '../stored-message
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { createDiscard } from './discard-letters.ts'
 import { type Action, FOREIGN_QUEUE, type LetterRun, type OnResult, PLANNED } from './letter-run.ts'
+import { keepUnmovedLetter } from './unmoved-letters.ts'
 
 /*
  * `discard` closes each chosen dead letter. It keeps one whose queue no known consumer reads, unless the operator gave
- * ids or a handler.
+ * ids or a handler. It also keeps one that a rename has yet to move (`unmoved-letters.ts`).
  *
  * A discarded dead letter may have held its group, which does not resume by itself. So the command resumes such groups,
  * even after an error. It does that last, or their next events could fail in time for it to discard them too.
@@ -47,12 +48,15 @@ async function discardTargets(
   targets: readonly LetterTarget[],
   onResult: OnResult,
 ): Promise<void> {
-  const allowed = targets.filter(({ letter }) => refusalOf(run, letter) === undefined)
+  const refusals = await Promise.all(
+    targets.map(async ({ letter }) => refusalOf(run, letter) ?? keepUnmovedLetter(run, letter)),
+  )
+  const allowed = targets.filter((_, n) => refusals[n] === undefined)
   if (!run.dryRun) run.resumption.add(allowed.map(({ letter }) => letter))
   const resolutions = run.dryRun ? [] : await close(allowed)
 
-  for (const target of targets) {
-    const resolution = refusalOf(run, target.letter) ?? resolutions[allowed.indexOf(target)] ?? PLANNED
+  for (const [n, target] of targets.entries()) {
+    const resolution = refusals[n] ?? resolutions[allowed.indexOf(target)] ?? PLANNED
     if (resolution === PLANNED) run.unstopped.add(target.letter.item)
     // A failed write may still have taken effect, so it has no outcome.
     const mayHaveFailed = resolution.outcome === 'left' && errors.length > 0

@@ -54,8 +54,12 @@ export type NameCheck = {
   readonly ofRow: (row: RowSummary, handlers: RowHandlers) => Promise<Resolution | undefined>
   /** Call this for each event that was sent, or would be. */
   readonly noteSent: (letter: DeadLetter) => void
-  /** The replays that give the other new names what `force` has moved past them. */
+  /** Call this for an event that an earlier command has moved past the new name `handler`. */
+  readonly noteMissed: (handler: string, id: string) => void
+  /** The replays that give the other new names what has moved past them. */
   readonly replays: () => readonly Notice[]
+  /** The versions of the consumer that would get the dead letter. Undefined if no known consumer reads its queue. */
+  readonly historyOf: (letter: DeadLetter) => Promise<NameHistory | undefined>
 }
 
 type Settings = {
@@ -111,17 +115,21 @@ export function createNameCheck(settings: Settings): NameCheck {
     return keepFor(await findInWorker(system, row, handlers, receivers))
   }
 
+  const noteMissed: NameCheck['noteMissed'] = (handler, id) => void missed.getOrInsert(handler, []).push(id)
+
   return {
     ofLetter,
     ofRow,
+    noteMissed,
+    historyOf: async (letter) => (await placeOf(letter))?.history,
     noteSent: ({ tag, id }) => {
-      for (const name of passed.get(tag) ?? []) missed.getOrInsert(name, []).push(id)
+      for (const name of passed.get(tag) ?? []) noteMissed(name, id)
     },
     replays: () =>
       [...missed].flatMap(([handler, ids]) =>
         chunksOf(ids, IDS_PER_REPLAY).map((some) => ({
           kind: 'replay',
-          text: `${handler} does not get the events that move to ${as}. If it does a part of their work, run this once they are handled, and then add --yes:`,
+          text: `${handler} does not get the events that move to another name. If it does a part of their work, run this once they are handled, and then add --yes:`,
           command: commandLine('replay', some, { handler, missing: true }),
         })),
       ),
@@ -231,7 +239,7 @@ function isReplay(row: LedgerRow | undefined): boolean {
 }
 
 /** Whether the handler has had a delivery of its own: it has finished the event, or it is listed or discarded there. */
-function hasGot(row: LedgerRow | undefined): boolean {
+export function hasGot(row: LedgerRow | undefined): boolean {
   return !['none', 'moved'].includes(stateOf(row)) && !isSkipped(row)
 }
 

@@ -87,6 +87,43 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     await site.expectCalm()
   })
 
+  it('the last step of the guide leaves a dead letter that the redrive has kept', async () => {
+    const site = await changeAfter('refused', ['both:mail+charge'])
+    const page = await site.read('mail', 'both')
+    await page.confirm('redrive --handler shop/confirm --as', 1)
+    await page.confirm('redrive --handler shop/send-confirmation')
+    expect((await page.confirm('discard --handler', 1)).words).toContain(`Redrive it with --as ${site.owner}/both`)
+
+    for (const flags of ['', ' --retrying --parked'])
+      expect((await site.type(`discard --handler @mail --reason gone${flags}`)).words).toContain('1 dead letter')
+    await site.type('redrive --handler @mail --as @both --force --yes')
+    await site.settle()
+    expect(site.effects()).toContain('mail a')
+  })
+
+  it.each([
+    ['is still deployed', ['charge', 'mail']],
+    ['has no new name', ['charge']],
+  ])('`discard --retrying` drops the dead letter of a handler that %s', async (_, next) => {
+    const site = await changeAfter('refused', next)
+    const { words } = await site.type('discard --handler @mail --retrying --reason gone --yes')
+    expect(words).toContain('1 dead letter discarded')
+  })
+
+  it('a merged handler runs an event once that was dead in both old names', async () => {
+    const site = await openRenaming(runner, ['charge', 'mail'])
+    for (const run of ['charge a', 'mail a']) site.shop.app.refused.add(run)
+    await site.write('a', 'b')
+    await site.deploy(['both:mail+charge'])
+    site.shop.fix()
+    for (const old of ['mail', 'charge']) {
+      await site.type(`redrive --handler @${old} --as @both --yes`)
+      await site.settle()
+    }
+    expect(site.effects().sort()).toEqual(['charge a', 'charge b', 'mail a', 'mail b'])
+    await site.expectCalm()
+  })
+
   it('a plain rename beside a handler that has finished the event needs no flag', async () => {
     const site = await changeAfter('refused', ['charge', 'send:mail'])
     expect((await site.type('redrive --handler @mail --as @send')).words).toContain(`redriven as ${site.owner}/send`)
@@ -169,6 +206,29 @@ describe('a handler with a dead letter is split', () => {
     }
     expect(site.effects()).toEqual(ALL)
     await site.expectCalm()
+  })
+
+  it.each([
+    ['by --force', true],
+    ['before the undeclared version has run', false],
+  ])('after a move to one part %s, --as for the other part prints its replay', async (_, isDeclared) => {
+    const site = await openRenaming('consumer', ['notify:mail+sms'])
+    site.shop.app.refused.add('mail a')
+    await site.write('a', 'b')
+    const shop = { handlers: site.handlers('mail', 'sms'), isDeclared }
+    await site.shop.deploy({ consumers: { shop } }, { overlapMs: 0 })
+    site.shop.fix()
+    const first = await site.type(`redrive --handler @notify --as @mail --yes${isDeclared ? ' --force' : ''}`)
+    expect(first.words.includes('If you have split the handler')).toBe(!isDeclared)
+    await site.settle()
+    await site.type('redrive --handler @notify --as @mail --yes')
+
+    const second = await site.type('redrive --handler @notify --as @sms --yes', 1)
+    expect(second.words).toContain('already moved to shop/mail')
+    await site.type(`${printed(second, 'replay')[0]} --yes`)
+    await site.settle()
+    expect(site.effects()).toEqual(ALL)
+    await site.type('redrive --handler @notify --as @sms --yes')
   })
 
   it('a consumer also keeps it for a part in a namesake', async () => {
