@@ -38,8 +38,9 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
  * Ends an attempt without calling a handler, for example because the event has none. The event becomes a dead letter.
  */
 export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
-  const { reason = 'it has no handler' } = attempt.job
-  return endAttempt(dependencies, attempt, failedResult(dependencies, permanentError(reason)))
+  const { reason = 'it has no handler', isRefusedReplay } = attempt.job
+  const result = failedResult(dependencies, permanentError(reason))
+  return endAttempt(dependencies, attempt, isRefusedReplay ? { ...result, isRefusedReplay } : result)
 }
 
 /**

@@ -3,7 +3,7 @@ import { sourceQualifiedId } from '../event/event.ts'
 import { eventNamesOf, isExpired, type LedgerKey, type LedgerRow } from '../ledger/format/ledger-row.ts'
 import { stateOf } from '../ledger/format/state.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
-import type { ListedVersion } from '../ledger/manifests/version-list.ts'
+import { type ListedVersion, mayHaveRunSince } from '../ledger/manifests/version-list.ts'
 
 /*
  * What does a rival's ledger row say about this queue? A ledger knows a handler only by its name, and that name may have
@@ -33,6 +33,8 @@ type Reader = {
   readonly queueMark: VersionWatch['queueMark']
   readonly list: readonly ListedVersion[]
   readonly now: number
+  /** The earliest time at which a rival can have got the event. */
+  readonly time: number
 }
 
 /** Returns those of the rows that belong to the event, each with its origin. */
@@ -58,9 +60,11 @@ function originOf(row: LedgerRow, all: readonly LedgerRow[], reader: Reader): Ri
   return row.version !== undefined || hasTakenOver ? 'delivered' : 'given'
 }
 
-/** Some stored rows have no `queueMark`. Their version must then have run on this queue. */
-function cameThisWay(row: LedgerRow, { name, queueMark, list }: Reader): boolean {
-  if (row.queueMark === undefined) return row.version === undefined || list.some(({ id }) => id === row.version)
+/** Some stored rows have no `queueMark`. Their version must then have run on this queue since the event was written. */
+function cameThisWay(row: LedgerRow, { name, queueMark, list, time }: Reader): boolean {
+  const wroteIt = (version: ListedVersion): boolean =>
+    version.id === row.version && mayHaveRunSince(version, Math.min(time, row.changed))
+  if (row.queueMark === undefined) return row.version === undefined || list.some(wroteIt)
 
   const isSameConsumer = row.name.startsWith(name.slice(0, name.indexOf('/') + 1))
   return row.queueMark === queueMark?.own || (isSameConsumer && row.queueMark === queueMark?.other)

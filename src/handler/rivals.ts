@@ -41,7 +41,7 @@ export type RivalVerdict =
   | { readonly status: 'run'; readonly abandoned?: Abandoned }
   | { readonly status: 'wait'; readonly due: number }
   | { readonly status: 'skip'; readonly rivals: readonly string[] }
-  | { readonly status: 'stop'; readonly reason: string }
+  | { readonly status: 'stop'; readonly reason: string; readonly isRefusedReplay: boolean }
   | LedgerUnavailable
 
 const RUN = { status: 'run' } as const
@@ -54,7 +54,8 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
 
   const list = await readInTime(clock, task, versions.list())
   if ('status' in list) return list
-  const handler = { name: claim.name, type: event.type, time: earliestRun(task, claim) }
+  const time = earliestRun(task, claim)
+  const handler = { name: claim.name, type: event.type, time }
   const isOwed = isAddressed(task, claim) || cameThroughOtherQueue(claim, versions)
   const byVersion = isOwed ? [] : rivalsByVersion(list, versions.own, handler)
   if (byVersion.length === 0) return RUN
@@ -67,7 +68,7 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
   if ('status' in read) return read
 
   const now = clock.now()
-  const rows = rivalRows(read, { name: claim.name, event, queueMark: versions.queueMark, list, now })
+  const rows = rivalRows(read, { name: claim.name, event, queueMark: versions.queueMark, list, now, time })
   const verdict = decide({ task, claim, ...withoutForeign(byVersion, rows), now, random: clock.random })
   if (verdict.status !== 'replace') return verdict
 
@@ -162,7 +163,8 @@ function decide(facts: Facts): RivalVerdict | Replace {
 
   // A worker's `redrive --as` has no message, so it writes the new name into the old name's row.
   const isAllowed = isRedrivenAfterStop(task, claim) || rows.some((row) => isGivenUp(row) && row.movedTo === claim.name)
-  if (!isAllowed) return { status: 'stop', reason: stopReason(begun, finished) }
+  const isRefusedReplay = task.job.isUnseen === true && finished.length > 0
+  if (!isAllowed) return { status: 'stop', reason: stopReason(begun, finished), isRefusedReplay }
 
   const abandoned = rows.filter((row) => !isDone(row) && !hasLetter(row))
   return abandoned.length === 0 ? RUN : { status: 'replace', rows: abandoned }
@@ -176,11 +178,10 @@ function findComplete(
 ): readonly string[] | undefined {
   // A repair has asked for the work of such a rival, whatever other names have finished.
   const isRepairOpen = unfinished.some((name) => task.arrival.returnedTo?.has(name))
-  if (isRepairOpen || hasTried(claim) || isInReplay(task, claim)) return undefined
+  if (isRepairOpen || hasTried(claim) || task.job.isUnseen || isInReplay(task, claim)) return undefined
 
-  // `replay --missing` keeps each event that a former name has finished, however that name has got it.
   const isProven = (name: string): boolean =>
-    finished.includes(name) && (task.job.isUnseen || !rows.some((row) => row.name === name && row.origin === 'given'))
+    finished.includes(name) && !rows.some((row) => row.name === name && row.origin === 'given')
   const isHalfDone = (rivals: readonly string[]): boolean =>
     byVersion.some((all) => all.some((name) => rivals.includes(name)) && all.some((name) => unfinished.includes(name)))
   return byVersion.find((rivals) => rivals.every(isProven) && !isHalfDone(rivals))

@@ -235,7 +235,7 @@ export function isSkipped<Row extends LedgerRow>(row: Row | undefined): row is R
   return isDeclined(row) && row?.skippedFor !== undefined
 }
 
-/** Whether the event was given up because `ctx.commit` has refused its replay. Such a dead letter holds no group. */
+/** Whether the event was given up because its replay was refused. Such a dead letter holds no group. */
 export function isRefusedReplay(row: LedgerRow): boolean {
   return row.refusedIn === row.round
 }

@@ -51,6 +51,10 @@ export function afterTakeover(list: readonly ListedVersion[], own: Version, now:
   return [{ ...own, since: listedSince(list, own.id, now) ?? now }, ...others].slice(0, MAX_VERSIONS)
 }
 
+export function mayHaveRunSince({ replaced }: ListedVersion, time: number): boolean {
+  return replaced === undefined || replaced + WATCHED_FOR_MS >= time
+}
+
 /** A handler, with the type of an event and the earliest time at which any version can have got it. */
 type HandlerOfEvent = { readonly name: string; readonly type: string; readonly time: number }
 
@@ -63,7 +67,7 @@ export function rivalsByVersion(
   own: Version,
   { name, type, time }: HandlerOfEvent,
 ): readonly (readonly string[])[] {
-  const recent = list.filter(({ id, replaced = time }) => id !== own.id && replaced + WATCHED_FOR_MS >= time)
+  const recent = list.filter((version) => version.id !== own.id && mayHaveRunSince(version, time))
   if (recent.length === 0) return []
 
   const versions = [own, ...list].map((version) => takersIn(version, type))

@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest'
+import { searchEvents } from '../../../src/ops/replay/search-events.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { LAST_RELEASE, load, type Untyped } from '../../support/project/released.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
@@ -106,7 +108,7 @@ it('`search` lists the events that a consumer of the last release has skipped, a
   expect(shop.done.filter((run) => run.startsWith('totals'))).toEqual(['totals 3', 'totals 2'])
 })
 
-it('`verify` finds the events that a worker of the last release has skipped in a repair, and repairs them', async () => {
+it('`search` and `verify` find the events that a worker of the last release has skipped in a repair, and a repair runs them', async () => {
   const kit = openWiredWorkers()
   const work = async (version: typeof LAST_RELEASE | 'main', names: readonly string[], data?: string) => {
     const api = await load(version, 'src/consumer/index.ts', 'src/worker/index.ts')
@@ -139,9 +141,29 @@ it('`verify` finds the events that a worker of the last release has skipped in a
   expect(await repair(LAST_RELEASE)).toMatchObject({ repaired: 1 })
   await work(LAST_RELEASE, newer)
   expect(kit.runs).toEqual([])
+  const declined = async (): Promise<string[]> => {
+    const request = { source: 'shop', data: false, limit: 10 }
+    const { events } = await kit.answered(searchEvents(checkSystem('search', kit.system), request))
+    return events.flatMap(({ handlers }) => handlers.flatMap(({ name, declined }) => (declined ? name : [])))
+  }
+  expect(await declined()).toEqual(['shop/search', 'shop/totals'])
 
   expect(await repair('main')).toMatchObject({ unaccounted: 1, repaired: 1 })
   await work('main', newer)
   expect(kit.runs).toEqual(['totals missed', 'search missed'])
   expect(await repair('main')).toMatchObject({ ok: true, repaired: 0 })
+  expect(await declined()).toEqual([])
+})
+
+it('a rename that is deployed with the upgrade repeats nothing that the last release has finished', async () => {
+  const shop = openWiredShop({ api: await loadLastRelease(), names: ['book', 'mail'], handler: { maxAttempts: 9 } })
+  shop.failOnly('mail retrying')
+  const [id] = await shop.order(['finished', 'retrying'], 'g')
+  shop.fix()
+  shop.deploy({ api: await load('main', 'src/index.ts', 'src/consumer/index.ts'), names: ['book-load', 'mail'] })
+  shop.duplicate(id)
+  await shop.run(HOUR)
+
+  expect(shop.done).toEqual(['book finished', 'mail finished', 'book retrying', 'mail retrying'])
+  expect(await shop.listed()).toEqual([])
 })

@@ -176,6 +176,55 @@ it('a third name skips a duplicate of an event that `redrive --as` has given to 
   expect([shop.done, await shop.listed()]).toEqual([['b 1'], []])
 })
 
+describe("a rival's row without the mark of its queue", () => {
+  /** `ship` retries the event 2, which `mail` has finished. Its row then gets the version of its row for `like`. */
+  async function replaceMail(like: 0 | 1): Promise<WiredShop> {
+    const shop = open(['mail'])
+    const [first] = await shop.order([1])
+    deploy(shop, ['ship', 'mail'], 9)
+    await shop.order(['between'])
+    await shop.run(3 * HOUR)
+    shop.failOnly('ship 2')
+    const [second] = await shop.order([2])
+
+    const [earlier, later] = [first, second].map((id) =>
+      shop.rows.items().find(({ pk, sk }) => pk?.S?.includes(id) && sk?.S === 'c/mail'),
+    )
+    const { queueMark: _, ...row } = later ?? {}
+    shop.rows.put({ ...row, version: [earlier, later][like]?.['version'] ?? { S: '' } })
+    shop.fix()
+    deploy(shop, ['ship', 'invoice'])
+    await shop.run(HOUR)
+    return shop
+  }
+
+  it('allows a skip if its version has run here since the event was written', async () => {
+    const shop = await replaceMail(1)
+    expect([runsOf(shop, 'invoice'), await shop.listed()]).toEqual([[], []])
+  })
+
+  it('comes from a namesake if its version ran here only long before', async () => {
+    expect(runsOf(await replaceMail(0), 'invoice')).toEqual(['invoice 2'])
+  })
+})
+
+it('after a plain rename, `replay --missing` from its end keeps nothing', async () => {
+  const shop = open(['book', 'mail'], 9)
+  shop.failOnly('mail 1')
+  await shop.order([1], 'g')
+  shop.fix()
+  deploy(shop, ['load', 'mail'])
+  await shop.run(MINUTE)
+  const from = shop.clock.now()
+  await shop.order([2], 'g')
+  await shop.run(HOUR)
+
+  const line = `replay --source shop --handler c/load --missing --from ${new Date(from).toISOString()} --yes`
+  expect((await typeIn(shop, line)).code).toBe(0)
+  expect((await typeIn(shop, 'verify --after-seconds 0')).code).toBe(0)
+  expect(shop.done).toEqual(['book 1', 'mail 1', 'load 2', 'mail 2'])
+})
+
 it('long after a rename, the release of a held group takes no extra request', async () => {
   async function requestsOfRelease(firstName: string): Promise<string[]> {
     const shop = open([firstName, 'mail'])
@@ -211,11 +260,34 @@ describe('`replay --missing` for a handler that has not run yet, and that no dep
     expect(shop.done).toEqual(['ship 1', 'ship 2', 'totals 1', 'totals 2'])
   })
 
-  it('repeats nothing if it was renamed, and counts the events afterward', async () => {
-    const shop = await deployAfterTwoEvents(['send'])
-    await sendMissing(shop, 'send')
-    expect([shop.done, await shop.listed()]).toEqual([['ship 1', 'ship 2'], []])
-    expect(await sendMissing(shop, 'send')).toMatchObject({ replayed: 0, leftBecause: { 'may-repeat': 2 } })
+  it('makes dead letters of the events that a replaced handler has finished, which hold no group', async () => {
+    const shop = await deployAfterTwoEvents(['totals'])
+    const { unchecked } = await sendMissing(shop, 'totals')
+    expect(unchecked?.join()).toContain('whether c/totals has replaced another handler')
+    expect(await shop.listed()).toEqual(['1 dead', '2 dead'])
+
+    await shop.order([3], 'g')
+    await redrive(shop.system, { ...ANN, select: { handler: 'c/totals' }, outOfOrder: true })
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['ship 1', 'ship 2', 'totals 3'])
+
+    await redrive(shop.system, { ...ANN, select: { handler: 'c/totals' }, outOfOrder: true, force: true })
+    await shop.run(HOUR)
+    expect(runsOf(shop, 'totals')).toEqual(['totals 3', 'totals 1', 'totals 2'])
+  })
+
+  it.each([
+    ['0.19.1', 2],
+    ['0.100.0', 2],
+    ['1.0.0', 2],
+    ['0.9.0', 0],
+  ])('relies on the release that the consumer has run last: %s', async (release, replayed) => {
+    const shop = await deployAfterTwoEvents(['ship', 'totals'])
+    for (const item of shop.rows.items().filter(({ firstSeen }) => firstSeen !== undefined)) {
+      const later = { N: String(shop.clock.now()) }
+      shop.rows.put({ ...item, lastSeen: later, [`v:${release}`]: later })
+    }
+    expect(await sendMissing(shop, 'totals')).toMatchObject({ replayed })
   })
 })
 

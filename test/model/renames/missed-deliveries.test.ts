@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/index.ts'
-import { pause, redrive, resume, verify } from '../../../src/ops/index.ts'
+import { discard, pause, redrive, resume, verify } from '../../../src/ops/index.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { RUNNERS } from '../simulator/site.ts'
 import { type Deployments, type HandlerSpec, openDeployments } from './deployments.ts'
@@ -108,6 +108,21 @@ describe("a worker's handler that is renamed after a repair has named it", () =>
     expect(effectsOf(site, missed)).toEqual(['audit', 'search', 'ship'])
     expect(JSON.stringify(await site.deadLetters())).toContain('c/sums')
   })
+})
+
+it("a worker's handler that is added, renamed and removed is awaited only under its last name", async () => {
+  const site = openDeployments({ runner: 'worker', first: ['ship'], workers: 1 })
+  for (const version of [['ship', 'mail'], ['ship', 'send:mail'], ['ship']]) {
+    await writeOne(site)
+    await deploy(site, version)
+  }
+  await site.restart(3 * HOUR)
+  await writeOne(site)
+  expect((await site.verify()).events.map(({ handlers }) => handlers)).toEqual([['c/send']])
+
+  await site.operate((system) => discard(system, { ...BY, reason: 'removed', select: { handler: 'c/send' } }))
+  await writeOne(site)
+  expect(await site.verify()).toMatchObject({ ok: true })
 })
 
 describe.each(RUNNERS)('a handler of a %s is split while it retries', (runner) => {
