@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { setImmediate } from 'node:timers/promises'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createLedger, type HandlerContext, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import type { Outbox } from '../../../src/index.ts'
 import { listDeadLetters, redrive } from '../../../src/ops/index.ts'
@@ -54,6 +55,17 @@ describe('a `transact` that a retry of its handler would write again', () => {
     ['commits instead', (outbox, ctx) => credit(outbox).catch(() => ctx.commit([], { events: [CREDIT] }))],
   ])('does so too if the handler %s', async (_, handle) => {
     expect((await play(handle)).result).toEqual(REFUSED)
+  })
+
+  it.each<[string, Handle]>([
+    ['transact', (outbox) => void credit(outbox)],
+    ['collect', (outbox) => void outbox.collect((tx) => tx.enqueue(CREDIT))],
+  ])('causes no unhandled rejection if nobody awaits `%s`', async (_, start) => {
+    const onUnhandled = vi.fn()
+    process.on('unhandledRejection', onUnhandled)
+    onTestFinished(() => void process.off('unhandledRejection', onUnhandled))
+    const { result } = await play((outbox, ctx) => setImmediate(start(outbox, ctx)))
+    expect([result, onUnhandled.mock.calls]).toEqual([REFUSED, []])
   })
 
   it('is written once by a redrive after the fix', async () => {
