@@ -2,6 +2,7 @@ import { reasonWithCause } from '../base/errors.ts'
 import { omitUndefined } from '../base/members.ts'
 import { pluralize } from '../base/words.ts'
 import type { LedgerRow, Rate } from '../ledger/format/ledger-row.ts'
+import { shownNames } from '../ledger/format/ledger-row.ts'
 import {
   cursorOf,
   deferralOf,
@@ -195,6 +196,7 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
       failure: reasonOf(row),
       deferral: deferralOf(row),
       turn: turnOf(row),
+      wrote: row.wrote?.map(shownNames),
       pages: pagesWritten(row),
       cursor: data ? cursorOf(row) : undefined,
     }),

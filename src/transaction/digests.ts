@@ -11,15 +11,22 @@ import { type Draft, draftEvents } from './call.ts'
 /** 48 bits, because a digest is compared only with the few others of its row. */
 const LENGTH = 8
 
+/** An event's `deliverAt` in epoch milliseconds, even if that has passed. */
+export function timeOf({ event: { deliverAt } }: Draft): number | undefined {
+  return deliverAt === undefined ? undefined : Date.parse(deliverAt)
+}
+
 /** STORED FORMAT. It ignores what differs between two runs of a correct handler: id, time, headers and generated defaults. */
-export function digestOf({ event, dataText, keptText = dataText }: Draft): string {
-  const { source, type, group = null, timer = null, deliverAt } = event
-  const content = [source, type, group, timer, deliverAt === undefined ? null : Date.parse(deliverAt)]
+export function digestOf(draft: Draft): string {
+  const { event, dataText, keptText = dataText } = draft
+  const { source, type, group = null, timer = null } = event
+  const content = [source, type, group, timer, timeOf(draft) ?? null]
   return hash('sha256', canonicalJson([...content, JSON.parse(keptText)]), 'base64url').slice(0, LENGTH)
 }
 
-/** Returns the digest of an event that is not being written, or undefined if the event is invalid. */
-export async function digestOfNew(event: NewEvent, now: number): Promise<string | undefined> {
-  const drafted = await draftEvents([event], { traceparent: undefined, newId: () => '', now }).catch(() => undefined)
-  return drafted?.drafts.map(digestOf)[0]
+/** Drafts an event that is not being written, to compare it with earlier ones. Returns undefined if it is invalid. */
+export async function draftToCompare(event: NewEvent, now: number): Promise<Draft | undefined> {
+  // Headers are not compared, and those that a handler has copied may be invalid on a new event.
+  const drafting = draftEvents([{ ...event, headers: {} }], { traceparent: undefined, newId: () => '', now })
+  return (await drafting.catch(() => undefined))?.drafts[0]
 }

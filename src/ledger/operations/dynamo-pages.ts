@@ -1,6 +1,6 @@
 import { marshalItem } from '../../aws/marshal.ts'
 import { pageKey } from '../format/items.ts'
-import { parseDetails, type WrittenEvent } from '../format/ledger-row.ts'
+import { parseDetails, shownNames, type WrittenEvent } from '../format/ledger-row.ts'
 import { queryPages } from '../store/dynamo-reads.ts'
 import type { LedgerEntry } from '../store/ledger-entries.ts'
 
@@ -23,7 +23,7 @@ export async function* readEffects(ledgerEntries: readonly LedgerEntry[]): Async
     const { row, name: writtenBy } = ledgerEntry
     if (row === undefined) continue
     if (row.paged !== undefined) yield* readPages(ledgerEntry)
-    for (const names of row.wrote ?? []) yield { names, writtenBy, at: row.changed }
+    for (const names of row.wrote ?? []) yield { names: shownNames(names), writtenBy, at: row.changed }
   }
 }
 
@@ -39,5 +39,5 @@ async function* readPages(ledgerEntry: LedgerEntry): AsyncGenerator<Effect> {
   for await (const items of answers)
     for (const item of items)
       for (const names of parseDetails(item).wrote ?? [])
-        yield { names, writtenBy: ledgerEntry.name, at: Number(item['changed']) }
+        yield { names: shownNames(names), writtenBy: ledgerEntry.name, at: Number(item['changed']) }
 }

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { isActive } from '../../ledger/format/state.ts'
-import { forgetLedgerEntry, writeTombstone } from '../../ledger/operations/change-ledger-entry.ts'
+import { forgetDigests, forgetLedgerEntry, writeTombstone } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
@@ -94,6 +94,16 @@ export async function erase(
     entries,
     letters,
   }
+}
+
+/**
+ * Removes the digests of `events` from the ledger rows of the handlers that wrote them. `kept` are the related events
+ * that keep their data. This must precede {@link erase}, which deletes the link from an event to its cause.
+ */
+export async function eraseDigests(events: readonly FoundEvent[], kept: readonly FoundEvent[]): Promise<void> {
+  const ids = new Set(events.map(({ id }) => id))
+  for (const entry of kept.flatMap(({ ledgerEntries }) => ledgerEntries))
+    if (entry.row?.wrote?.some(({ id, key }) => key === undefined && ids.has(id))) await forgetDigests(entry)
 }
 
 /**

@@ -17,7 +17,7 @@ import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { NO_OUTBOX, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
-import { type EraseResult, erase, isUndelivered, undeliveredError } from './erase.ts'
+import { type EraseResult, erase, eraseDigests, isUndelivered, undeliveredError } from './erase.ts'
 import { eraseCopies } from './erase-copies.ts'
 import { reportOrphans } from './orphans.ts'
 import { remnantsInQueues } from './queue-remnants.ts'
@@ -189,7 +189,10 @@ export async function forgetAndTrace(
   const recipients = events.some(wasRelayed) ? await readRecipients(call.system) : undefined
   const queuedFor = findQueued(call.system, recipients, events)
 
-  if (!dryRun) onErase?.()
+  if (!dryRun) {
+    onErase?.()
+    await eraseDigests(events, selection.kept)
+  }
   const erasure = await eraseEvents(call, dryRun ? [] : events, selection.reused)
 
   const remains = await listRemnants(call, selection, erasure)
@@ -235,7 +238,9 @@ type Selection = {
   readonly events: readonly FoundEvent[]
   /** The events that the reference names, but of which the search found no trace. */
   readonly notFound: readonly FoundEvent[]
-  /** The causes and effects that keep their data. They are only reported. */
+  /** The causes and effects that are not erased. */
+  readonly kept: readonly FoundEvent[]
+  /** Those of them that still have their data, for the report. */
   readonly related: NonNullable<ForgetReport['related']>
   /** The key or sequence number in the reference, which earlier events may have used too. */
   readonly reused: RowNames | undefined
@@ -260,7 +265,8 @@ async function selectEvents({ system, ref, options, search }: ForgetCall): Promi
     })),
     ...keptEffects.filter(hasData).map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
   ]
-  return { events, notFound: named.filter((event) => !exists(event)), related, reused }
+  const notFound = named.filter((event) => !exists(event))
+  return { events, notFound, kept: [...causes, ...keptEffects], related, reused }
 }
 
 /** A key or sequence number may select more events than were found. An id is never reused, and `findGroup` reports its own limit. */

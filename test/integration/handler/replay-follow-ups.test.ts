@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
-import { discard, listDeadLetters, readStatus, redrive, replay } from '../../../src/ops/index.ts'
+import { discard, forget, listDeadLetters, readStatus, redrive, replay } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { ANN, fail, openWiredShop, type Run, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
@@ -335,11 +335,84 @@ describe('a replayed commit with items, and with an event without a key,', () =>
     expect((await replayWith(() => ({}), cancel)).result).toEqual([2, []])
   })
 
+  it('is refused if a later run has replaced that timer', async () => {
+    const move = (shop: WiredShop) => {
+      shop.handle = ({ ctx }) => ctx.commit([], { events: [{ ...TIMER, deliverAt: shop.clock.now() + 2 * DAY }] })
+      return replayAll(shop, { withEvents: true })
+    }
+    expect((await replayWith(() => ({}), move)).result).toEqual([1, [REFUSED]])
+  })
+
+  it('saves its items if that event has a header that is invalid, as a copied one can be', async () => {
+    const shop = openShop()
+    const { clock, outbox } = shop
+    const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock })
+    const options = { consumer: 'c', handler: 'pay', eventId: 'a', clock, outbox }
+    await processOnce(ledger, options, (ctx) => ctx.commit([put('old')], { events: [RECEIPT] }))
+    const events = [{ ...RECEIPT, headers: { 'X-Tenant': 'a' } }]
+    await processOnce(ledger, { ...options, round: 1 }, (ctx) => ctx.commit([put('new')], { events }))
+    expect(shop.orders.items()).toHaveLength(2)
+  })
+
   it('is refused if the ledger row has no digests, as in earlier releases', async () => {
     const removeDigests = ({ rows }: WiredShop): void => {
       for (const { digests: _, ...row } of rows.items()) rows.put(row)
     }
     expect((await replayWith(() => ({}), removeDigests)).result).toEqual([1, [REFUSED]])
+  })
+})
+
+describe.each([1, 2])('a replayed commit with items, and with a scheduled event with a key, in %i pages,', (pages) => {
+  async function replayWith(move: (deliverAt: number) => number | Date | undefined) {
+    const shop = openShop()
+    const first = shop.clock.now() + DAY
+    const schedule =
+      (item: string, deliverAt: number | Date | undefined) =>
+      ({ ctx }: Run) =>
+        ctx.cursor === undefined
+          ? ctx.commit([put(item)], { events: [{ ...RECEIPT, key: 'k', deliverAt }], next: pages > 1 && 2 })
+          : ctx.commit([])
+    shop.handle = schedule('old', first)
+    await shop.order([1])
+    await shop.run(MINUTE)
+    shop.handle = schedule('new', move(first))
+    await replayAll(shop)
+    return [shop.orders.items().length, await reasons(shop)]
+  }
+
+  it.each([
+    ['moves', (at: number) => at + DAY],
+    ['drops', () => undefined],
+  ])('is refused if it %s the time', async (_, move) => {
+    expect(await replayWith(move)).toEqual([1, [expect.stringMatching(/nothing was written.*use a `timer`$/)]])
+  })
+
+  it('saves its items if the time is the same', async () => {
+    expect(await replayWith((at) => new Date(at))).toEqual([2, []])
+  })
+})
+
+describe('the digest of an event without a key', () => {
+  async function forgetOne(which: 'cause' | 'effect', options: object) {
+    const shop = openShop()
+    const effects: string[] = []
+    shop.handle = async ({ ctx }) => effects.push(Object((await ctx.commit([], { events: [RECEIPT] })).events[0]).id)
+    const [cause] = await shop.order([1, 2])
+    await shop.run(MINUTE)
+    const id = `${which === 'cause' ? cause : effects[0]}`
+    await forget(shop.direct, { id }, { ...WHY, onEstimate: () => true, undelivered: true, ...options })
+    return shop.rows.items().filter(({ digests }) => digests?.S).length
+  }
+
+  it.each([
+    ['effect', {}],
+    ['cause', { related: true }],
+  ] as const)('is erased when `forget` selects the %s, with %j', async (which, options) => {
+    expect(await forgetOne(which, options)).toBe(1)
+  })
+
+  it('stays in a dry run', async () => {
+    expect(await forgetOne('effect', { dryRun: true })).toBe(2)
   })
 })
 
