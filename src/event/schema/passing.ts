@@ -1,7 +1,7 @@
 import { valuesIn } from './compare.ts'
 import { type Edit, nonsense, opposite, similar } from './edits.ts'
 import { isProperty, ownersOf, type Place, pathsTo, placesAt } from './places.ts'
-import { countReads } from './reads.ts'
+import { countReads, watchLookups } from './reads.ts'
 import { type isSame, type Run, run, type Trial } from './trial.ts'
 
 /** Returns the places where any value passes `test`. Nonsense alone proves too little: it is truthy, and gets a fallback. */
@@ -54,8 +54,8 @@ async function passingInLongColumn(trial: Trial, column: Place[], edit: Edit, te
 }
 
 /**
- * Each branch that a plain union tries reads an item again, so the number of reads tells the branches apart. So does a
- * value that is not in the output. A wrong split only costs runs.
+ * Each branch that a plain union tries reads an item again, so the number of reads tells the branches apart. So do the
+ * names that are looked up in it, and a value that is not in the output. A wrong split only costs runs.
  */
 async function splitByBranch(trial: Trial, column: Place[]): Promise<Place[][]> {
   const owners = new Set(column.flatMap(ownersOf))
@@ -64,9 +64,17 @@ async function splitByBranch(trial: Trial, column: Place[]): Promise<Place[][]> 
 
   const visits = new Map<Place | undefined, number>()
   for (const { parent, path } of members) visits.set(parent, Math.max(visits.get(parent) ?? 0, counts.get(path) ?? 0))
+  const lookups = await watchLookups(trial, [...new Set(members.flatMap(({ parent }) => parent ?? []))])
+  const traceOf = (owner: Place): string => {
+    const { names = [], isListed = false } = lookups.get(owner) ?? {}
+    // A copy looks up the names of the data, which can differ in each item.
+    return [visits.get(owner), ...(isListed ? [] : [...names].sort())].join()
+  }
+  const traces = new Map(owners.values().map((owner) => [owner, traceOf(owner)]))
+
   const shown = new Set(valuesIn(trial.output))
   const branchOf = (place: Place): string =>
-    [shown.has(place.value), counts.get(place.path), ...ownersOf(place).map((owner) => visits.get(owner))].join()
+    [shown.has(place.value), counts.get(place.path), ...ownersOf(place).map((owner) => traces.get(owner))].join()
   return [...Map.groupBy(column, branchOf).values()]
 }
 

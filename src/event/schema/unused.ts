@@ -1,5 +1,6 @@
 import { isObject } from '../../base/members.ts'
 import { type Comparison, canHide, compare, respellings } from './compare.ts'
+import { isUnchecked, surelyUndeclared } from './declared-properties.ts'
 import { edited, nonsense, remove } from './edits.ts'
 import { passing, passingAnyValue } from './passing.ts'
 import { outside, ownersOf, type Place, pathsTo, placesAt, rootOf } from './places.ts'
@@ -14,20 +15,27 @@ export type Findings = {
   readonly isReshaped: boolean
 }
 
+/** `nulls` are declared, and fall back to no value. They can hold no secret, so they are stored as given. */
+type Unused = { readonly unused: Place[]; readonly nulls: Place[] }
+type Unstripped = { readonly declared: Place[]; readonly doubtful: Place[] }
+
 /** Which of the `missing` properties does the schema strip, although it may read them? No other value changes its output. */
-export async function findUnused(trial: Trial, findings: Findings): Promise<Place[]> {
+export async function findUnused(trial: Trial, findings: Findings): Promise<Unused> {
   const { paired, defaults, unread, isReshaped } = findings
-  if (paired.missing.length === 0 || (await mayHaveMoved(trial, findings))) return []
+  if (paired.missing.length === 0 || (await mayHaveMoved(trial, findings))) return { unused: [], nulls: [] }
 
   const unused = await passingAnyValue(trial, paired.missing, isSame)
   const read = unused.filter(({ path }) => !unread.has(path))
-  if (read.length === 0) return unused
+  if (read.length === 0) return { unused, nulls: [] }
 
   // An equal output proves nothing if a value may be hidden in it, or may have become a default.
   const values = new Set([...defaults, ...paired.added].map(({ value }) => likenessOf(value, isReshaped)))
   const isInDoubt =
     canHide(paired.replacements) || unused.some(({ value }) => values.has(likenessOf(value, isReshaped)))
-  return outside(unused, isInDoubt ? read : await findDeclared(trial, read, findings))
+  if (isInDoubt) return { unused: outside(unused, read), nulls: [] }
+
+  const { declared, doubtful } = await findDeclared(trial, read, findings)
+  return { unused: outside(unused, [...declared, ...doubtful]), nulls: declared.filter(({ value }) => value === null) }
 }
 
 /** Whether a missing value can be in a part of the output that has no counterpart, and that the schema does not check. */
@@ -45,23 +53,37 @@ function likenessOf(value: unknown, isReshaped: boolean): unknown {
 
 /**
  * Why does the schema read a property that it does not use? It may declare it, and fall back to no value. Such a
- * property is not stripped. The first rule that applies decides.
+ * property is not stripped, and neither is one in doubt. The first rule that applies decides.
  *
  *   1. The output has its name, but only if the data has it.                       declared
- *   2. The schema reads each property of that object, to copy it.                  stripped
+ *   2. The schema reads each property of that object, to copy it.                  see {@link findDoubtful}
  *   3. The data is reshaped, or the output has a name without a value there.       declared
- *   4. A branch of a plain union may have read it, and failed.                     stripped
- *   5. Otherwise.                                                                  declared
+ *   4. Its type is `unknown`, so a transform omits it.                             stripped
+ *   5. A branch of a plain union may have read it, and failed.                     stripped
+ *   6. Otherwise.                                                                  declared
  */
-async function findDeclared(trial: Trial, places: Place[], { paired, isReshaped }: Findings): Promise<Place[]> {
-  const { unset, withUnset } = paired
+async function findDeclared(trial: Trial, places: Place[], findings: Findings): Promise<Unstripped> {
+  const { unset, withUnset } = findings.paired
   const echoed = await findEchoed(
     trial,
     places.filter(({ path }) => unset.has(path)),
   )
   const named = await withoutCopied(trial, outside(places, echoed))
-  const moved = named.filter(({ parent, path }) => isReshaped || unset.has(path) || withUnset.has(parent?.path ?? ''))
-  return [...echoed, ...moved, ...(await withoutTried(trial, outside(named, moved)))]
+  const moved = named.filter(
+    ({ parent, path }) => findings.isReshaped || unset.has(path) || withUnset.has(parent?.path ?? ''),
+  )
+  const checked = outside(named, moved).filter((place) => !isUnchecked(trial.schema, place))
+  return {
+    declared: [...echoed, ...moved, ...(await withoutTried(trial, checked))],
+    doubtful: findDoubtful(trial, outside(places, [...echoed, ...named]), findings),
+  }
+}
+
+/** No run shows which names are declared behind a copy. After a reshaping, only the schema's declarations clear one. */
+function findDoubtful({ schema }: Trial, copied: Place[], { paired, isReshaped }: Findings): Place[] {
+  if (!isReshaped || copied.length === 0) return []
+  const traceless = copied.filter(({ parent }) => !paired.withUnset.has(parent?.path ?? ''))
+  return outside(copied, surelyUndeclared(schema, traceless))
 }
 
 async function findEchoed(trial: Trial, places: Place[]): Promise<Place[]> {

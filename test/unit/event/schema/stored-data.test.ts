@@ -218,7 +218,7 @@ describe('values that the output hides', () => {
 
   it('are named as ignored if the schema requires them, and a transform omits them', async () => {
     const schema = z.object({ id: z.string(), answers: z.unknown() }).transform(({ id }) => ({ id }))
-    expect(await storedOrRefused(schema, { id: 'a', ...given })).toEqual(ignores('data[…].allergy'))
+    expect(await storedOrRefused(schema, { id: 'a', ...given })).toEqual(ignores('data.answers'))
   })
 
   describe.each<[string, (value: unknown) => unknown]>([

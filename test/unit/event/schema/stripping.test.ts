@@ -15,6 +15,8 @@ type Codec = Schema.Codec<unknown>
 
 const ignores = (path: string) => expect.stringContaining(`its schema ignores or replaces ${path}, which`)
 const copy = (all: unknown): unknown => structuredClone(all)
+const defined = (all: Properties): Properties =>
+  Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 const renaming =
   (spell: (name: string) => string): Change =>
   (all) =>
@@ -183,6 +185,46 @@ describe('a `preprocess` that turns all names into camel case', () => {
     expect(await storedOrRefused(schema, { user_id: 'a', new_field: 'SECRET' })).toEqual({ user_id: 'a' })
   })
 
+  it('strips one in the items of a respelled list too', async () => {
+    const line = z.preprocess(toCamelCase, z.object({ unitPrice: z.number() }))
+    const schema = z.preprocess(toCamelCase, z.object({ orderLines: z.array(line) }))
+    const given = { order_lines: [{ unit_price: 1, 'x-new': 'SECRET' }] }
+    expect(await storedOrRefused(schema, given)).toEqual({ order_lines: [{ unit_price: 1 }] })
+  })
+
+  const zod = z.object({ userId: z.string(), salesChannel: z.enum(['web']).optional().catch(undefined) })
+  const valibot = v.object({
+    userId: v.string(),
+    salesChannel: v.fallback(v.optional(v.picklist(['web'])), undefined),
+  })
+  const omitted = Schema.Struct({
+    userId: Schema.String,
+    salesChannel: Schema.optionalKey(Schema.Literal('web')).pipe(Schema.catchDecoding(() => Effect.succeedNone)),
+  })
+  const effectBehind = (change: Change): Codec =>
+    Schema.Unknown.pipe(
+      Schema.decodeTo(omitted, {
+        decode: SchemaGetter.transform((all) => change(Object(all)) as typeof omitted.Encoded),
+        encode: SchemaGetter.passthrough({ strict: false }),
+      }),
+    )
+  const moving: Change = ({ via, ...rest }) => toCamelCase(via === undefined ? rest : { ...rest, sales_channel: via })
+
+  it.each<[string, string, StandardSchema]>([
+    ['Zod', 'sales_channel', z.preprocess(toCamelCase, zod)],
+    ['Zod without undefined values', 'sales_channel', z.preprocess(toCamelCase, zod.transform(defined))],
+    ['Zod and `overwrite`', 'sales_channel', z.preprocess(toCamelCase, zod.overwrite(defined as <T>(all: T) => T))],
+    ['Zod and a new name', 'via', z.preprocess(moving, zod)],
+    ['Zod and a new name, without undefined values', 'via', z.preprocess(moving, zod.transform(defined))],
+    ['Valibot', 'sales_channel', v.pipe(v.any(), v.transform(toCamelCase), valibot, v.transform(defined))],
+    ['Effect', 'sales_channel', effect(effectBehind(toCamelCase))],
+    ['Effect with JSON Schema', 'via', effect(Schema.toStandardJSONSchemaV1(effectBehind(moving)))],
+  ])('does not drop an invalid value that falls back to no value, with %s', async (_, name, schema) => {
+    expect(await storedOrRefused(schema, { user_id: 'a', [name]: 'kiosk' })).toEqual(ignores(`data.${name}`))
+    for (const clean of [{ user_id: 'a' }, { user_id: 'a', sales_channel: 'web' }])
+      expect(await storedOrRefused(schema, clean)).toEqual(clean)
+  })
+
   it('does not store an empty list under its new name, as if it were a default', async () => {
     const fields = v.object({ userId: v.string(), orderLines: v.array(v.object({})) })
     const schema = v.pipe(v.looseObject({}), v.transform(toCamelCase), fields)
@@ -209,10 +251,8 @@ describe('a fallback to no value', () => {
     kind: Schema.Literal('order'),
     channel: Schema.optionalKey(Schema.Literal('web')).pipe(Schema.catchDecoding(() => Effect.succeedNone)),
   })
-  const defined = (all: Properties): Properties =>
-    Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 
-  it.each<[string, StandardSchema]>([
+  const SCHEMAS: [string, StandardSchema][] = [
     ['Zod', zod],
     ['Zod in a plain union', z.union([z.string(), zod])],
     ['Zod behind a copy', z.preprocess(copy, zod)],
@@ -229,7 +269,15 @@ describe('a fallback to no value', () => {
     ['ArkType', type({ '+': 'delete', kind: "'order'", 'channel?': arkChannel })],
     ['Effect', effect(omitted)],
     ['Effect in a union', effect(Schema.Union([Schema.Struct({ kind: Schema.Literal('refund') }), omitted]))],
-  ])('is refused for an invalid value, like any other fallback, with %s', async (_, schema) => {
+  ]
+
+  it.each(SCHEMAS)('stores `null` as given, which a key does not compare, with %s', async (_, schema) => {
+    const control = await storedEvent(schema, { kind: 'order' })
+    const stored = await storedEvent(schema, { kind: 'order', channel: null, pin: null })
+    expect(stored).toEqual({ ...control, data: { kind: 'order', channel: null } })
+  })
+
+  it.each(SCHEMAS)('is refused for an invalid value, like any other fallback, with %s', async (_, schema) => {
     expect(await storedOrRefused(schema, { kind: 'order', channel: 'kiosk' })).toEqual(ignores('data.channel'))
     for (const clean of [{ kind: 'order', channel: 'web' }, { kind: 'order' }])
       for (const extra of [{}, { pin: 'SECRET' }])
@@ -240,6 +288,15 @@ describe('a fallback to no value', () => {
     const schema = z.object({ gift: z.object({ to: z.string() }).optional().catch(undefined) })
     expect(await storedOrRefused(schema, { gift: { for: 'Ada' } })).toEqual(ignores('data[…].for'))
     expect(await storedOrRefused(schema, { gift: { to: 'Ada', pin: 'SECRET' } })).toEqual({ gift: { to: 'Ada' } })
+  })
+
+  const isWeb = (value: unknown): boolean => value === 'web'
+  it.each<[string, z.ZodType]>([
+    ['a date', z.coerce.date().optional().catch(undefined)],
+    ['`unknown` with a rule', z.unknown().refine(isWeb).optional().catch(undefined)],
+  ])('is not taken for an omitted `unknown` field if its type is %s', async (_, channel) => {
+    const schema = z.object({ channel }).transform(defined)
+    expect(await storedOrRefused(schema, { channel: 'kiosk' })).toEqual(ignores('data.channel'))
   })
 
   const iban = z.object({ iban: z.string() })
@@ -260,6 +317,8 @@ describe('a fallback to no value', () => {
     ],
     ['a transform that unsets it', iban.loose().transform((all) => ({ ...all, pin: undefined }))],
     ['a transform that omits it', iban.loose().transform(({ pin: _, ...rest }) => rest)],
+    ['an omitted `unknown` field', iban.extend({ pin: z.unknown().optional() }).transform(({ iban }) => ({ iban }))],
+    ['an omitted `any` field', iban.extend({ pin: z.any().optional() }).transform(({ iban }) => ({ iban }))],
   ])('is told from a stripped property that is read by %s', async (_, schema) => {
     expect(await storedOrRefused(schema, { iban: 'DE1', pin: 'SECRET' })).toEqual({ iban: 'DE1' })
   })
@@ -306,14 +365,32 @@ describe('a long list of a plain union inside another one', () => {
     })
   })
 
-  it('does not store it if the branches share no field either', async () => {
-    const card = z.object({ token: z.uuid(), bank: z.string() }).transform(({ token, bank }) => ({ id: token, bank }))
-    const schema = z.array(z.union([card, z.object({ iban: z.string() })])).or(z.null())
+  const inOwnList = (card: z.ZodType) => z.array(z.union([card, z.object({ iban: z.string() })])).or(z.null())
+  const bankCard = z.object({ token: z.uuid(), bank: z.string() })
+  const convert: Change = ({ token, ...rest }) => ({ id: `card/${token}`, ...rest })
+  const valibotBankCard = valibotThen(v.object({ token: v.pipe(v.string(), v.uuid()), bank: v.string() }), convert)
+  const effectBankCard = Schema.Struct({ token: Schema.String.check(Schema.isUUID()), bank: Schema.String })
+  const effectItem = Schema.Union([effectThen(effectBankCard, convert), Schema.Struct({ iban: Schema.String })])
+
+  it.each<[string, StandardSchema]>([
+    ['Zod and a new name', inOwnList(bankCard.transform(({ token, bank }) => ({ id: token, bank })))],
+    ['Zod', inOwnList(bankCard.transform(convert))],
+    ['Valibot', v.union([v.array(v.union([valibotBankCard, v.object({ iban: v.string() })])), v.null()])],
+    ['Effect', effect(Schema.NullOr(Schema.Array(effectItem)))],
+  ])('does not store it if the branches share no field either, with %s', async (_, schema) => {
     const clean = cards(19).map(({ token }) => ({ token, bank: 'b' }))
     expect(await storedOrRefused(schema, [...clean, { iban: 'DE1', token: uuid(99) }])).toEqual(
       ignores('data[…].token'),
     )
     expect(await storedOrRefused(schema, [...clean, { iban: 'DE1' }])).toEqual([...clean, { iban: 'DE1' }])
+  })
+
+  it('does not run once for each item if each has other names', async () => {
+    const schema = inOwnList(bankCard.loose().transform(convert))
+    const validate = vi.fn(schema['~standard'].validate)
+    const clean = cards(60).map(({ token }, n) => ({ token, bank: 'b', [`note_${n}`]: n }))
+    expect(await storedOrRefused({ '~standard': { ...schema['~standard'], validate } }, clean)).toEqual(clean)
+    expect(validate.mock.calls.length).toBeLessThan(60)
   })
 })
 
