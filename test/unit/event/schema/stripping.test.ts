@@ -177,6 +177,11 @@ describe.each(RENAMES)('a schema that renames its fields %s', (_, rename) => {
   })
 })
 
+it('an extra property is not taken for a respelled field that has the same letters and value', async () => {
+  const schema = z.looseObject({ user_id: z.string() }).transform(({ user_id }) => ({ userId: user_id }))
+  expect(await storedOrRefused(schema, { USER_ID: 'a', user_id: 'a' })).toEqual(ignores('data.USER_ID'))
+})
+
 describe('a `preprocess` that turns all names into camel case', () => {
   const toCamelCase = renaming(camelCase)
 
