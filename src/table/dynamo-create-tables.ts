@@ -3,6 +3,7 @@ import {
   DescribeTableCommand,
   DescribeTimeToLiveCommand,
   type DynamoDBClient,
+  ScanCommand,
   type TableDescription,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb'
@@ -40,8 +41,9 @@ const MAX_POLLS = 120
  * tests and scripts. In production, your deployment should own the tables.
  *
  * It is idempotent, and safe to call from several processes concurrently. If a table exists with different keys, index,
- * stream or TTL, it throws `INVALID_SETTING` and leaves that table unchanged. It throws `UNAVAILABLE` if a table is not
- * ready within two minutes. Errors from the AWS SDK are passed on unchanged.
+ * stream or TTL, it throws `INVALID_SETTING` and leaves that table unchanged. It turns on TTL only for a new or empty
+ * table. It throws `UNAVAILABLE` if a table is not ready within two minutes. Errors from the AWS SDK are passed on
+ * unchanged.
  */
 export async function createTables(options: CreateTablesOptions): Promise<void> {
   checkOptions('createTables', options, OPTIONS)
@@ -85,7 +87,7 @@ async function createTable(task: TableTask): Promise<void> {
     )
   }
 
-  await enableExpiry(task)
+  await enableExpiry(task, existed)
 }
 
 async function untilActive(task: TableTask): Promise<TableDescription> {
@@ -96,21 +98,23 @@ async function untilActive(task: TableTask): Promise<TableDescription> {
 }
 
 /**
- * Enables TTL on the table. If two processes do this concurrently, the slower one succeeds on its retry:
+ * Enables TTL on the table, unless it `existed` and has items, which TTL might delete. An empty one may be left from an
+ * interrupted call. If two processes do this concurrently, the slower one succeeds on its retry:
  *
  *     process A: describe → DISABLED, update → done
  *     process B: describe → DISABLED, update → ValidationException; describe again → ENABLING: done
  */
-async function enableExpiry(task: TableTask): Promise<void> {
+async function enableExpiry(task: TableTask, existed: boolean): Promise<void> {
   const { timeToLiveAttribute: attribute } = task.definition
   await poll(task, async ({ client, name: TableName }) => {
-    const { TimeToLiveDescription } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
-    const { TimeToLiveStatus: status, AttributeName: actual } = TimeToLiveDescription ?? {}
-    if (status === 'ENABLED' || status === 'ENABLING') {
-      if (actual === attribute) return true
+    if (await hasExpiry(task)) return true
+
+    if (existed && (await hasItems(task))) {
+      // Another process may just have finished creating the table, and written to it.
+      if (await hasExpiry(task)) return true
       throw invalidSetting(
         'table',
-        `${TableName} exists, but its TTL attribute is not ${attribute}. It was not changed. Use another name, which leaves its rows behind`,
+        `${TableName} exists and has items, but no TTL. It was not changed, because TTL deletes each item whose \`${attribute}\` has passed. If no item of your app has its own \`${attribute}\`, turn it on, and try again: aws dynamodb update-time-to-live --table-name ${TableName} --time-to-live-specification Enabled=true,AttributeName=${attribute}`,
       )
     }
 
@@ -118,6 +122,24 @@ async function enableExpiry(task: TableTask): Promise<void> {
     await client.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))
     return true
   })
+}
+
+/** Throws `INVALID_SETTING` if the table's TTL is on another attribute. */
+async function hasExpiry({ client, name: TableName, definition }: TableTask): Promise<boolean> {
+  const { TimeToLiveDescription } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
+  const { TimeToLiveStatus: status, AttributeName: actual } = TimeToLiveDescription ?? {}
+  if (status !== 'ENABLED' && status !== 'ENABLING') return false
+  if (actual === definition.timeToLiveAttribute) return true
+
+  throw invalidSetting(
+    'table',
+    `${TableName} exists, but its TTL attribute is not ${definition.timeToLiveAttribute}. It was not changed. Use another name, which leaves its rows behind`,
+  )
+}
+
+async function hasItems({ client, name: TableName }: TableTask): Promise<boolean> {
+  const { Count = 0 } = await client.send(new ScanCommand({ TableName, Limit: 1, ConsistentRead: true }))
+  return Count > 0
 }
 
 /**

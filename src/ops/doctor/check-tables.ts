@@ -39,7 +39,7 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
   if (facts === undefined) return [missingTable(table, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
 
   const hasTimeToLive = facts.timeToLive === LEDGER_TABLE.timeToLiveAttribute
-  const first = hasTimeToLive ? '' : ', first resolve the finding about its time to live, which this command turns on'
+  const first = hasTimeToLive ? '' : ', first resolve the finding about its time to live'
   return [
     ...checkShape(table, facts, LEDGER_TABLE, 'ledgerTable'),
     // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would

@@ -116,15 +116,20 @@ it.each([
   expect(await items()).toEqual([ITEM])
 })
 
-it('the advice for a missing ledger index says that its command also turns on TTL', async () => {
-  const { finding, useAppTable } = await openShop()
+it('the advice for a missing ledger index leaves TTL to the operator', async () => {
+  const { aws, tables, finding, useAppTable } = await openShop()
   const { items, ttl } = await useAppTable('ledgerTable', withoutIndex(LEDGER_TABLE))
   const { command, shell = '' } = (await finding(/has no index/)) ?? expect.fail()
-  expect(command).toContain('first resolve the finding about its time to live, which this command turns on')
+  expect(command).toContain('first resolve the finding about its time to live')
 
+  const refused = await runCommand(shell.split(' ').slice(1))
+  expect(refused).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('update-time-to-live') })
+  expect(await ttl()).not.toHaveProperty('AttributeName')
+
+  const TimeToLiveSpecification = { AttributeName: 'expires', Enabled: true }
+  await aws.dynamo.send(new UpdateTimeToLiveCommand({ TableName: tables.ledgerTable, TimeToLiveSpecification }))
   for (const line of [shell, shell]) expect(await runCommand(line.split(' ').slice(1))).toMatchObject({ code: EXIT.ok })
 
-  expect(await ttl()).toMatchObject({ AttributeName: 'expires' })
   expect(await finding(/^ledger table/)).toBeUndefined()
   expect(await items()).toEqual([ITEM])
 })

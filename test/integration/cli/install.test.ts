@@ -1,4 +1,10 @@
-import { CreateTableCommand, DescribeTableCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import {
+  CreateTableCommand,
+  DescribeTableCommand,
+  PutItemCommand,
+  ScanCommand,
+  UpdateTimeToLiveCommand,
+} from '@aws-sdk/client-dynamodb'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -28,6 +34,8 @@ it.each([
 ] as const)('`install` adds a missing GSI to an existing %s ledger table', async (_, billing) => {
   const TableName = tableName('ledger')
   await client.send(new CreateTableCommand({ ...createTableInput(TableName, withoutIndex), ...billing }))
+  const TimeToLiveSpecification = { AttributeName: 'expires', Enabled: true }
+  await client.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))
   const Item = { pk: { S: 'id' }, sk: { S: 'c/h' }, openShard: { S: 'd#0' }, openKey: { S: 'c/h' } }
   await client.send(new PutItemCommand({ TableName, Item }))
   const ready = { code: EXIT.ok, out: `The table ${TableName} is ready.\n` }

@@ -26,6 +26,11 @@ const describeTable = async (TableName: string) =>
 const expiryOf = async (TableName: string) =>
   (await dynamo.client.send(new DescribeTimeToLiveCommand({ TableName }))).TimeToLiveDescription?.AttributeName
 
+const enableExpiry = (TableName: string) =>
+  dynamo.client.send(
+    new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification: { Enabled: true, AttributeName: 'expires' } }),
+  )
+
 /** Returns `createTables` options for a new table, and a fault injector for their client. */
 function given() {
   const client = dynamo.newClient()
@@ -59,13 +64,46 @@ it(
 
 it('createTables succeeds if another process enables TTL at the same time', async () => {
   const { faults, options } = given()
-  const TimeToLiveSpecification = { Enabled: true, AttributeName: 'expires' }
-  const enable = new UpdateTimeToLiveCommand({ TableName: options.outboxTable, TimeToLiveSpecification })
   // DynamoDB rejects enabling TTL twice, but the emulator does not, so inject that error.
   faults.next('UpdateTimeToLiveCommand', { after: awsError('ValidationException') })
-  faults.next('DescribeTimeToLiveCommand', 'none', { meanwhile: () => dynamo.client.send(enable) })
+  faults.next('DescribeTimeToLiveCommand', 'none', { meanwhile: () => enableExpiry(options.outboxTable) })
   await createTables(options)
   expect(faults.inputs('UpdateTimeToLiveCommand')).toHaveLength(1)
+})
+
+/** Like `given`, but the table exists without TTL. */
+async function givenTable() {
+  const { faults, options } = given()
+  const TableName = options.outboxTable
+  await dynamo.client.send(new CreateTableCommand(createTableInput(TableName, OUTBOX_TABLE)))
+  const Item = { pk: { S: 'coupon' }, sk: { S: '1' }, expires: { N: '4000000000' } }
+  return { faults, options, TableName, addItem: () => dynamo.client.send(new PutItemCommand({ TableName, Item })) }
+}
+
+it('createTables does not turn on TTL for a table with items, and accepts it once you have', async () => {
+  const { options, TableName, addItem } = await givenTable()
+  await addItem()
+  await expect(createTables(options)).rejects.toMatchObject({
+    code: 'INVALID_SETTING',
+    message: expect.stringMatching(`TTL deletes each item .* update-time-to-live --table-name ${TableName} `),
+  })
+  expect(await expiryOf(TableName)).toBeUndefined()
+
+  await enableExpiry(TableName)
+  await createTables(options)
+})
+
+it('createTables turns on TTL for the empty table that an interrupted call has left', async () => {
+  const { options, TableName } = await givenTable()
+  await createTables(options)
+  expect(await expiryOf(TableName)).toBe('expires')
+})
+
+it('createTables accepts a table that another process finishes and uses at the same time', async () => {
+  const { faults, options, TableName, addItem } = await givenTable()
+  faults.next('ScanCommand', { meanwhile: () => enableExpiry(TableName).then(addItem) })
+  await createTables(options)
+  expect(faults.inputs('UpdateTimeToLiveCommand')).toEqual([])
 })
 
 it('createTables rejects an existing outbox table that has no stream', async () => {
@@ -84,6 +122,7 @@ it('createTables accepts a table with its rows once you add the stream that its 
   const { StreamSpecification, ...withoutStream } = createTableInput(TableName, OUTBOX_TABLE)
   await dynamo.client.send(new CreateTableCommand(withoutStream))
   await expect(createTables(options)).rejects.toThrow('If it only lacks a stream or an index, add that')
+  await enableExpiry(TableName)
   await dynamo.client.send(new PutItemCommand({ TableName, Item }))
 
   await dynamo.client.send(new UpdateTableCommand({ TableName, StreamSpecification }))
@@ -101,6 +140,7 @@ it('createTables accepts a table with its rows once you add the index that its e
   const keys = AttributeDefinitions.filter(({ AttributeName = '' }) => AttributeName in Item)
   await dynamo.client.send(new CreateTableCommand({ ...rest, AttributeDefinitions: keys }))
   await expect(createTables(options)).rejects.toThrow(/does not have the index .* add that/)
+  await enableExpiry(TableName)
   await dynamo.client.send(new PutItemCommand({ TableName, Item }))
 
   const GlobalSecondaryIndexUpdates = GlobalSecondaryIndexes.map((Create) => ({ Create }))
