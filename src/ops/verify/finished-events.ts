@@ -5,6 +5,7 @@ import type { SkippedChecks } from '../unchecked.ts'
 import { classifyUnfinished } from '../wiring/classify-unfinished.ts'
 import { checkedLedgers } from '../wiring/recipients.ts'
 import { handlerHistories } from '../wiring/rollbacks.ts'
+import { directRoutes } from '../wiring/unrouted.ts'
 import type { Loss, VerifyContext } from './context.ts'
 import type { Findings } from './findings.ts'
 
@@ -19,7 +20,8 @@ import type { Findings } from './findings.ts'
  *
  * A finished event can become unfinished again. So a scan looks up all events if:
  *
- *   4. The consumers, their queues or ledgers, or the handlers that were rolled back have changed.
+ *   4. The consumers, their queues or ledgers, or the handlers that were rolled back have changed. The routes to such
+ *      a handler count too, because they tell which events it has missed.
  *   5. A retry is overdue. It may be that of a replayed event, whose message is lost.
  *
  * A redriven dead letter needs no rule, because `check-letters.ts` checks each one whose row the scan leaves out.
@@ -55,12 +57,15 @@ export function continuePeriod(check: VerifyContext, period: ScanPeriod): void {
   if (period.finished?.scope !== scopeOf(check)) period.finished = undefined
 }
 
-/** Applies rule 2. `losses` include the events that have a reason to wait. */
+/**
+ * Applies rule 2. `losses` include the events that have a reason to wait. The event that one of them has waited for
+ * counts too, because only its last run tells since when the other has been due.
+ */
 export function noteUnfinished(period: ScanPeriod, losses: readonly Loss[]): void {
   const { finished } = period
   if (finished === undefined) return
 
-  const times = losses.flatMap(({ event }) => event?.sentAt ?? [])
+  const times = losses.flatMap(({ event, predecessorSentAt }) => [event?.sentAt ?? [], predecessorSentAt ?? []].flat())
   period.finished = { ...finished, before: Math.min(finished.before, ...times) }
 }
 
@@ -74,7 +79,8 @@ function scopeOf({ recipients }: VerifyContext): string {
   const consumers = recipients.all.map((consumer) => {
     const { name, ledgerTable, queueUrls, unknown } = consumer
     const rolledBack = handlerHistories(consumer).flatMap((one) => (one.wasRolledBack ? `${one.name} ${one.type}` : []))
-    return JSON.stringify([name, ledgerTable, queueUrls.toSorted(), unknown, rolledBack.sort()])
+    const routes = rolledBack.length > 0 && recipients.routes && directRoutes(consumer, recipients.routes)
+    return JSON.stringify([name, ledgerTable, queueUrls.toSorted(), unknown, rolledBack.sort(), routes])
   })
   return sha256(consumers.sort().join())
 }

@@ -5,7 +5,7 @@ import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { itemSize } from '../../../../src/transaction/check-transaction.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
-import { passDays } from '../../../support/setups/aging-shop.ts'
+import { otherDestination, passDays, sweep } from '../../../support/setups/aging-shop.ts'
 import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 /** Runs the verifier once a day, and returns how many lost events it reports on the last one. */
@@ -94,6 +94,21 @@ it.each(Object.entries(QUEUED_ON_DAY_10))('the verifier does not report %s that 
   expect(await verifyDaily(shop, 2)).toBe(0)
 })
 
+it('the verifier does not report a paused event whose group was blocked until just before the pause', async () => {
+  const shop = await openShop()
+  shop.handle = () => Promise.reject(retryLater({ seconds: 2 * 86_400 }))
+  await shop.order(['slow'], 'g')
+  shop.skip(HOUR)
+  await shop.order(['next'], 'g')
+  expect(await verifyDaily(shop, 2)).toBe(0)
+
+  shop.fix()
+  await shop.deliver(1)
+  await pause(shop.direct, { name: 'c', ...WHY })
+  expect(shop.done).toEqual(['pay first', 'pay slow'])
+  expect(await verifyDaily(shop, 8)).toBe(0)
+})
+
 async function lose(shop: WiredShop): Promise<string> {
   const id = await shop.write({ key: 'lost' })
   await shop.relayPending()
@@ -138,5 +153,21 @@ it('the verifier finds an old event that a handler has missed, once its long can
 
   shop.deploy()
   await shop.order(['later'])
+  expect(await verifyDaily(shop, 1)).toBe(2)
+})
+
+it('the verifier finds an old event that a rollback has routed past the consumer, once the route is back', async () => {
+  const shop = await openShop()
+  shop.skip(HOUR)
+  shop.deploy({ names: ['pay', 'mail'] })
+  await shop.order(['both'])
+  shop.deploy()
+  await shop.write({ key: 'bypassed' })
+  await sweep(shop, { routes: [{ to: otherDestination(shop, { name: 'bus' }) }] })
+  shop.skip(3 * HOUR)
+  await shop.order(['missed'])
+  expect(await verifyDaily(shop, 10)).toBe(1)
+
+  await sweep(shop)
   expect(await verifyDaily(shop, 1)).toBe(2)
 })
