@@ -42,7 +42,7 @@ it('the sample app writes one event for a repeated order', async () => {
 })
 
 it.each([
-  { days: 8, group: undefined },
+  { days: 22, group: undefined },
   { days: 31, group: 'ann' },
 ])('a key is free again after `advanceTime` by $days days, with the group $group', async ({ days, group }) => {
   const { aws } = await openPage(PAGE)

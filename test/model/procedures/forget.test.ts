@@ -91,7 +91,7 @@ describe("a customer's timer", () => {
     expect(tablesWith(shop, 'secret')).toEqual([])
   })
 
-  it('that fired ten days ago keeps its error message, until `show --timer` finds it', async () => {
+  it('that fired 24 days ago keeps its error message, until `show --timer` finds it', async () => {
     const remind = on('order.reminder', 'remind', ({ data }, { attempt }) => {
       if (attempt === 1) throw new Error(`Cannot call ${(data as Order).name}`)
     })
