@@ -111,7 +111,7 @@ it('`replay --missing` keeps the events that a renamed handler has finished unde
 it('`replay --missing` warns that it cannot check events whose outbox rows have expired', async () => {
   const drill = await open()
   await drill.order(['before'])
-  for (let day = 0; day < 16; day++) {
+  for (let day = 0; day < 30; day++) {
     drill.skip(day === 0 ? MINUTE : DAY)
     await drill.write({ key: `day-${day}` })
     await drill.relayPending()
@@ -124,5 +124,5 @@ it('`replay --missing` warns that it cannot check events whose outbox rows have 
     if (pk && sk && Number(expires?.N) * 1000 < drill.clock.now())
       await dynamo.send(new DeleteItemCommand({ TableName, Key: { pk, sk } }))
   const { words } = await drill.type(MISSING)
-  expect(words).toMatch(/waited 6 d.* Earlier ones may be lost.* Not checked: events delivered before/)
+  expect(words).toMatch(/waited 20 d.* Earlier ones may be lost.* Not checked: events delivered before/)
 })
