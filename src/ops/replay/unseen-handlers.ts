@@ -1,4 +1,3 @@
-import { PACKAGE_VERSION } from '../../base/version.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { consumerPart } from '../system.ts'
 import { lastManifestWith } from '../wiring/handler-names.ts'
@@ -28,7 +27,7 @@ export function unseenHandlers(
 /** The release that ran last decides, because the consumer may have been rolled back to an older one. */
 function checksUnseen({ packageVersions = {}, lastSeen }: Manifest): boolean {
   const [release = ''] = Object.entries(packageVersions).find(([, seen]) => seen === lastSeen) ?? []
-  return release === PACKAGE_VERSION || release.localeCompare(FIRST_RELEASE, 'en', { numeric: true }) >= 0
+  return release.localeCompare(FIRST_RELEASE, 'en', { numeric: true }) >= 0
 }
 
 export function uncheckedRename(name: string): string {
