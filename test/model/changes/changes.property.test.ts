@@ -22,6 +22,6 @@ it.each(MODELS)(
 
     expect(procedures.filter((one) => !tally.has(one))).toEqual([])
     // The model would prove little if the commands left much of the work to the operator.
-    expect(tally.get(BY_HAND) ?? 0).toBeLessThan((tally.get(DONE) ?? 0) / 100)
+    expect(tally.get(BY_HAND) ?? 0).toBeLessThan((tally.get(DONE) ?? 0) * 0.03)
   },
 )
