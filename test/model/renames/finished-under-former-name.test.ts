@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { resolveLetters } from '../../../src/console/views/resolve-letters.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
+import { fail, openWiredShop } from '../../support/setups/wired-shop.ts'
 import { RUNNERS } from '../simulator/site.ts'
 import { type HandlerSpec, openDeployments } from './deployments.ts'
 
@@ -59,4 +60,31 @@ it("`force` for one of a worker's handlers does not repeat the work in another o
 it('a replayable handler of a consumer may repeat it', async () => {
   const site = await change('Lambda consumer', 'retries', ['index'], { replayable: true })
   expect(await site.redriveAll()).toMatchObject({ done: 1, kept: 0 })
+})
+
+describe('after a merge in a consumer', () => {
+  async function merge(shop: ReturnType<typeof openWiredShop>) {
+    shop.deploy({ names: ['both'] })
+    shop.fix()
+    await shop.order(['new'])
+    return redrive(shop.system, { ...BY, select: { handler: 'c/mail' }, as: 'c/both' })
+  }
+
+  it.each([
+    ['keeps', [{ source: 'shop', type: 'order.placed', key: 'next', data: null }], { done: 0, kept: 1 }],
+    ['sends', [], { done: 1, kept: 0 }],
+  ])('`redrive` %s the event of a replayable handler, depending on follow-up events', async (_, events, result) => {
+    const shop = openWiredShop({ names: ['charge', 'mail'] })
+    shop.handle = (run) =>
+      run.event.key === '1' && (run.handler === 'mail' ? fail(run) : run.ctx.commit([], { events }))
+    await shop.order([1])
+    expect(await merge(shop)).toMatchObject(result)
+  })
+
+  it('a later dead letter of the group does not overtake a kept one', async () => {
+    const shop = openWiredShop({ names: ['charge', 'mail'], handler: { replayable: false, onDeadLetter: 'continue' } })
+    shop.failOnly('mail 1', 'mail 2', 'charge 2')
+    await shop.order([1, 2], 'g')
+    expect(await merge(shop)).toMatchObject({ done: 0, kept: 2 })
+  })
 })
