@@ -1,3 +1,4 @@
+import type { ClientRequest } from 'node:http'
 import { Agent, type AgentOptions, type RequestOptions } from 'node:https'
 import { unescape as percentDecode } from 'node:querystring'
 import type { Duplex } from 'node:stream'
@@ -54,10 +55,21 @@ type OnSocket = (error: Error | null, socket: Duplex) => void
 /** An HTTPS agent that tunnels through the proxy of each host, if it has one. TLS still terminates at that host. */
 export class ProxyAgent extends Agent {
   readonly #connectMs: number
+  readonly #opening = new Set<Promise<void>>()
 
   constructor(pool: AgentOptions, connectMs: number = CONNECT_MS) {
     super(pool)
     this.#connectMs = connectMs
+  }
+
+  /** Node.js calls this for each request. It would not count the tunnels that are still opening toward `maxSockets`. */
+  async addRequest(request: ClientRequest, target: RequestOptions): Promise<void> {
+    while (this.#opening.size > 0 && this.#countSockets() >= this.maxSockets) await Promise.race(this.#opening)
+    Reflect.get(Agent.prototype, 'addRequest').call(this, request, target)
+  }
+
+  #countSockets(): number {
+    return this.#opening.size + Object.values(this.sockets).flat().length
   }
 
   override createConnection(target: RequestOptions, onSocket: OnSocket): Duplex | null | undefined {
@@ -65,7 +77,11 @@ export class ProxyAgent extends Agent {
     try {
       const proxy = proxyFor(target.host ?? '', Number(target.port))
       if (proxy === undefined) return super.createConnection(target)
-      openTunnel(proxy, target, this.#connectMs).then((socket) => onSocket(null, socket), fail)
+
+      const tunnel: Promise<void> = openTunnel(proxy, target, this.#connectMs)
+        .then((socket) => onSocket(null, socket), fail)
+        .finally(() => this.#opening.delete(tunnel))
+      this.#opening.add(tunnel)
     } catch (error) {
       fail(error)
     }
