@@ -71,7 +71,7 @@ export async function pause(system: OutboxSystem, given: PauseOptions): Promise<
   const { name, until, dryRun } = options
   const { at, by, reason } = auditFields({ ...options, at: checked.clock.now() })
   if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
-    throw invalidSetting('until', 'must be a time in the future')
+    throw invalidSetting('until', 'must be a time in the future, as a whole number of milliseconds since 1970')
 
   const { fitting, ...found } = await findPauseLedgers(checked, name)
   const pauses: PauseState[] = []

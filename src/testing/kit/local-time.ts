@@ -14,7 +14,7 @@ import { SCHEDULED_PREFIX } from '../../table/row.ts'
 import type { SkippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { createDateShift } from '../shifted-date.ts'
-import { defaultTimeoutMs, type IdleProbe, type Source, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
+import { type IdleProbe, type Source, timeoutOf, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
 import { createExpiry } from './expired-items.ts'
 import type { Progress } from './progress.ts'
 import { readDueTimes } from './start-parts.ts'
@@ -182,9 +182,7 @@ function beginAdvance(ms: number, options: WaitOptions): Advance {
       'must be a whole number of milliseconds from 0 to ten years. Pass a duration, such as 60_000, not a timestamp',
     )
   checkOptions('advanceTime', options, { timeoutMs: true } satisfies Record<keyof WaitOptions, true>)
-  const { timeoutMs = defaultTimeoutMs() } = options
-  if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0))
-    throw invalidSetting('timeoutMs', 'must be a number of milliseconds, at least 0')
+  const timeoutMs = timeoutOf(options)
 
   const now = performance.now()
   return { ms, timeoutMs, deadline: now + timeoutMs, skipped: 0, steps: 0, lastSkipAt: now }

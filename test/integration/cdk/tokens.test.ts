@@ -6,6 +6,7 @@ import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
 type Props = { readonly outbox?: TransactionalOutboxProps; readonly consumer?: Omit<AddConsumerProps, 'handler'> }
 
 const OTHER_UNITS = ['millis', 'minutes', 'hours', 'days'] as const
+const TEMPORAL = Temporal.Duration.from({ days: 7 }) as never
 
 function templateWith(propsOf: (token: number) => Props): string {
   const template = synthesise((stack) => {
@@ -40,9 +41,17 @@ describe.each<[string, Duration, (value: Duration) => Props]>([
     expect(() => templateWith((token) => propsOf(Duration[unit](token)))).toThrow(refusal(prop))
   })
 
+  it('rejects a Temporal.Duration by name', () => {
+    expect(() => templateWith(() => propsOf(TEMPORAL))).toThrow(`${prop} cannot be a Date or a Temporal value`)
+  })
+
   it('accepts a known value', () => {
     expect(() => templateWith(() => propsOf(known))).not.toThrow()
   })
+})
+
+it('retentionPeriod rejects a Temporal.Duration by name', () => {
+  expect(() => templateWith(() => ({ consumer: { retentionPeriod: TEMPORAL } }))).toThrow('retentionPeriod cannot be')
 })
 
 it.each(OTHER_UNITS)('retentionPeriod rejects a token in %s, and names the unit that works', (unit) => {

@@ -1,7 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox, defineEvent } from '../../../src/index.ts'
-import { startLocalAws } from '../../../src/testing/index.ts'
+import { pause } from '../../../src/ops/index.ts'
+import { createManualClock, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { silent } from '../../support/setups/pipeline.ts'
 
@@ -54,9 +55,18 @@ describe.each([
     ['as `rateLimit`', (rateLimit) => on('due', 'run', () => {}, { rateLimit })],
     ['as `timeoutSeconds`', (timeoutSeconds) => on('due', 'run', () => {}, { timeoutSeconds })],
     ['as `seconds` of `retryLater`', (seconds) => retryLater({ seconds })],
-  ])('%s', (_, pass) => {
-    expect(() => pass(value as never)).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
+    ['as the start of a manual clock', (start) => createManualClock(start)],
+    ['as the step of a manual clock', (ms) => createManualClock().advance(ms)],
+    ['as `timeoutMs` of a wait', (timeoutMs) => waitFor(() => true, { timeoutMs })],
+  ])('%s', async (_, pass) => {
+    await expect(Promise.try(pass, value as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
+})
+
+it('`pause` names the form of `until` if it gets an Instant in the future', async () => {
+  const { aws } = await start(on('due', 'run', () => {}))
+  const until = Temporal.Now.instant().add({ hours: 1 }) as never
+  await expect(pause(aws.system(), { name: 'shop', by: 'ann', until })).rejects.toThrow('milliseconds since 1970')
 })
 
 describe('`time` and `deliverAt`', () => {
