@@ -62,10 +62,11 @@ it('the test kit does not load the operations', () => {
   ).toEqual([])
 })
 
-// npm checks the range of an optional peer even in a project that never imports its entry.
-it('a project can keep any version 3 of the SNS client', () => {
-  expect(
-    JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies['@aws-sdk/client-sns'],
-    'Keep the range in peerDependencies',
-  ).toBe('^3.0.0')
+it('each client of the SDK is a peer from the version that the manual names', () => {
+  const peers: Record<string, string> = JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies
+  const rows = readFileSync('docs/start/install.md', 'utf8').matchAll(/^\| `(@aws-sdk\/[\w-]+)` \| ([\d.]+) \|/gm)
+
+  expect(Object.fromEntries(Object.entries(peers).filter(([name]) => name.startsWith('@aws-sdk/')))).toEqual(
+    Object.fromEntries(rows.map(([, name, floor]) => [name, `^${floor}.0`])),
+  )
 })
