@@ -11,6 +11,9 @@ export const BREAKS: Readonly<Record<'types' | 'commands' | 'json' | 'samples' |
     'DeadItem.state cannot be "done"',
     'DeadLetters.items.state cannot be "done"',
     'EnqueuedEvent.state cannot be "waiting"',
+    'Finding.fix.attribute is gone',
+    'Finding.fix.kind cannot be "time-to-live"',
+    'Finding.fix.table is gone',
     'ForgetReport.related.state cannot be "waiting"',
     'HeldGroup.state cannot be "done"',
     'ListOptions.state cannot be "waiting"',
@@ -28,9 +31,9 @@ export const BREAKS: Readonly<Record<'types' | 'commands' | 'json' | 'samples' |
   /** Commands and flags. */
   commands: [],
   /** Fields of the CLI's `--json` output, and exit codes. */
-  json: [],
+  json: ['status .waiting.capped: boolean', 'status .waiting.count: number'],
   /** The release's tests of its manual's samples that fail with this version. */
-  samples: [],
+  samples: ['testing: a key is free again after `advanceTime` by 8 days, with the group undefined'],
   /** The tests of the release's examples that fail with this version, and their compiler errors. */
   examples: [],
 }

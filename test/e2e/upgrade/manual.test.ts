@@ -44,6 +44,8 @@ beforeAll(() => {
     join(folder, 'tsdown.config.ts'),
     `import builds from '${back}/tsdown.config.ts'\nexport default [{ entry: Object.fromEntries(${entries}) }]\n`,
   )
+  // The samples are compiled together with this checkout's sources, which need its settings.
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ extends: `${back}/tsconfig.json` }))
   // The release's own script would put its templates into this checkout's `dist`.
   writeFileSync(join(folder, BUILD_TEMPLATES), `import '../../${back}/${BUILD_TEMPLATES}'\n`)
 
