@@ -2,8 +2,11 @@ import { isAboutConsumer, repeatPerConsumer, type TemplateConsumer } from './con
 
 export type PolicyDocument = { readonly Statement: readonly { readonly Resource: unknown }[] }
 
-/** IAM's limit for a managed policy. */
-const MAX_POLICY_CHARACTERS = 6144
+/**
+ * IAM allows a managed policy 6,144 characters. The rest is a margin for an edit, such as a key. Another limit would move
+ * consumers between policies that operators have attached.
+ */
+const MAX_POLICY_CHARACTERS = 6088
 /**
  * The assumed length of an ARN, for estimating a policy's size before deployment. It is the average length of the ARNs
  * in the operators' IAM policy, if the stack name has up to 30 characters.

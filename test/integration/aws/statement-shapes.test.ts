@@ -9,6 +9,7 @@ import type { Claim } from '../../../src/ledger/claim/decide-claim.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
 import { NEVER_DUE } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
+import { createDenialNotes } from '../../../src/ledger/store/dynamo-denials.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { marshalAction } from '../../../src/transaction/item-forms.ts'
@@ -134,11 +135,16 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
+function noteDenial(): Promise<void> {
+  const table = { client: recordingClient(createFakeDynamo()), tableName: 'ledger', clock: createManualClock() }
+  return createDenialNotes(table)('dynamodb:UpdateItem')
+}
+
 describe("the check that DynamoDB accepts the library's PartiQL statements", () => {
   it('covers every form of statement that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
-    for (const use of [walkLedger, relayAllRows, handleEvents]) await use()
+    for (const use of [walkLedger, relayAllRows, handleEvents, noteDenial]) await use()
     const covered = results.map(({ shape }) => shape)
     expect(Object.fromEntries([...sent].filter(([shape]) => !covered.includes(shape))), HOW_TO_ADD).toEqual({})
     expect(new Set(sent.keys()), 'This test no longer makes the product send all shapes').toEqual(new Set(covered))
@@ -156,6 +162,7 @@ describe("the check that DynamoDB accepts the library's PartiQL statements", () 
       ...Array(2).fill('src/aws/execute-statements.ts'),
       'src/dispatch/dynamo-row-store.ts',
       'src/ledger/dynamo-ledger.ts',
+      'src/ledger/store/dynamo-denials.ts',
       'src/table/guard.ts',
       ...Array(2).fill('src/table/transitions.ts'),
     ])

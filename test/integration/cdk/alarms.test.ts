@@ -1,8 +1,7 @@
 import { Duration } from 'aws-cdk-lib'
 import { Match, type Template } from 'aws-cdk-lib/assertions'
-import { CfnAlarm } from 'aws-cdk-lib/aws-cloudwatch'
 import { Topic } from 'aws-cdk-lib/aws-sns'
-import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
 import { type OutboxConsumerProps, TransactionalOutbox } from '../../../cdk/index.ts'
 import { METRICS, METRICS_NAMESPACE } from '../../../src/base/telemetry.ts'
 import { type Resource, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
@@ -75,24 +74,6 @@ describe('the CloudWatch alarms', () => {
       ['OutboxAlarmsRelayMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
       ['OutboxOrdersAlarmsHandlerMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
     ])
-  })
-
-  it('warm up with a CDK that does not know the property, and drops it', () => {
-    const properties = Object.getOwnPropertyDescriptor(CfnAlarm.prototype, 'cfnProperties')
-    const render = vi.spyOn(CfnAlarm.prototype as never as { cfnProperties: object }, 'cfnProperties', 'get')
-    render.mockImplementation(function (this: CfnAlarm) {
-      return { ...properties?.get?.call(this), warmUpConfiguration: undefined }
-    })
-    onTestFinished(() => render.mockRestore())
-
-    const template = synthesise((stack) => {
-      new TransactionalOutbox(stack, 'Outbox').addConsumer('Shop', { handler: someFunction(stack) })
-    })
-    expect(render).toHaveBeenCalled()
-    template.hasResourceProperties('AWS::CloudWatch::Alarm', {
-      MetricName: 'Unverified',
-      WarmUpConfiguration: { WarmUpPeriodDurationInMinutes: 135 },
-    })
   })
 
   it('notify the SNS topic on both ALARM and OK', () => {

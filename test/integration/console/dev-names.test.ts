@@ -61,7 +61,7 @@ it('`dev` gives two consumers with one name one ledger, and lists the second und
     lines
       .join('')
       .slice(printed.length)
-      .match(/shipping\/\w+(?=.*done)/g) ?? []
+      .match(/shipping\/\w+(?=.*handled)/g) ?? []
   await waitFor(() => new Set(results()).size === 2)
   await dev.stop()
   expect(results().sort()).toEqual(['shipping/label', 'shipping/ship'])

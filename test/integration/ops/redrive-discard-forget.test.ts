@@ -117,7 +117,7 @@ describe('redrive', () => {
   it('rejects invalid options before changing anything', async () => {
     await dieOfThreeCauses()
     const selections = [{}, { ids: [] }, { handler: '' }, { all: false }].map((select) => ({ select, by: 'ann' }))
-    const others = [{ by: '' }, { by: 'ann\n' }, { by: 'ann', reason: '' }, { by: 'ann', force: true }]
+    const others = [{ by: '' }, { by: 'ann\n' }, { by: 'ann', reason: '' }, { by: 'ann', yes: true }]
     for (const options of [...selections, ...others.map((other) => ({ select: { all: true }, ...other }))])
       await expect(redrive(world.system, options as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
     expect(world.depths()).toMatchObject({ queue: { visible: 0 }, deadLetters: { visible: 3 } })

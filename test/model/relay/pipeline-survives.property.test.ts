@@ -23,8 +23,8 @@ beforeAll(async () => {
 })
 afterAll(() => pipeline.aws.stop())
 
-/** No handler can name a type with a comma. */
-const handleable = event.map((one) => ({ ...one, type: one.type.replaceAll(',', ';') }))
+/** No handler can name a type with a comma or an asterisk. */
+const handleable = event.map((one) => ({ ...one, type: one.type.replaceAll(/[,*]/g, ';') }))
 const events = fc.array(handleable, { minLength: EVENTS, maxLength: EVENTS })
 
 it(

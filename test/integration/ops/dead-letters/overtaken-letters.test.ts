@@ -189,7 +189,7 @@ describe('a dead letter that its handler has gone past', () => {
     await world.write({ data: 'old', group: 'g' }, { data: 'new', group: 'g' })
     await world.pass(MINUTE)
     await worker.stop()
-    await world.clock.advance(10 * DAY)
+    await world.clock.advance(30 * DAY)
     for (const { pk, sk, expires } of world.rows.items())
       if (Number(expires?.N) * 1000 < world.clock.now()) world.rows.delete(pk?.S ?? '', sk?.S)
 

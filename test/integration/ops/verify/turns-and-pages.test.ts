@@ -9,6 +9,7 @@ import {
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 /**
  * Sets up a handler that is limited to one run per day and has just run. The rate limiter schedules the given events
@@ -26,16 +27,16 @@ async function openLimited(...events: { readonly key: string; readonly group?: s
 
 it('`verify` does not report a rate-limited event as lost until two days before its outbox row expires', async () => {
   const world = await openLimited(
-    ...[1, 2, 3, 4, 5].map((n) => ({ key: `${n}` })),
-    { key: '6', group: 'g' },
-    { key: '7', group: 'g' },
+    ...upTo(19).map((n) => ({ key: `${n}` })),
+    { key: '20', group: 'g' },
+    { key: '21', group: 'g' },
   )
   world.skip(DAY)
   for (const afterSeconds of [0, 21_600])
-    expect(await world.check({ afterSeconds })).toMatchObject({ ok: true, waiting: 7 })
+    expect(await world.check({ afterSeconds })).toMatchObject({ ok: true, waiting: 21 })
   const reported = async () => (await world.check()).events.map(({ id }) => id)
-  world.skip(4 * DAY - HOUR)
-  expect(await reported()).not.toContain(world.ids[6])
+  world.skip(18 * DAY - HOUR)
+  expect(await reported()).not.toContain(world.ids[20])
   world.skip(2 * HOUR)
   expect(await reported()).toEqual(expect.arrayContaining(world.ids))
 })
