@@ -3,22 +3,27 @@ import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { pluralize, shellQuote } from '../../base/words.ts'
 import { commandLine } from '../../ops/command-line.ts'
+import { readCurrentNames } from '../../ops/dead-letters/current-names.ts'
 import { type DeadLetterOptions, type DeadLetters, listWithPages } from '../../ops/dead-letters/list-dead-letters.ts'
 import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime } from '../../ops/format.ts'
 import { parkedCounts, totalParked } from '../../ops/holds/parked-counts.ts'
-import { needsRedrive, releaseAllCommand } from '../../ops/holds/release-advice.ts'
+import {
+  type CurrentNames,
+  distinctReleases,
+  NO_NAMES,
+  needsRedrive,
+  releaseAllCommand,
+  releaseText,
+} from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
-import { adviceFor, readPausesIfPossible, withPauses } from '../../ops/pause/paused-letters.ts'
+import { readPausesIfPossible, withPauses } from '../../ops/pause/paused-letters.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
-import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
-import { handlersOf } from '../../ops/wiring/handler-names.ts'
-import { readDeployedConsumers } from '../../ops/wiring/wiring.ts'
-import { readWorkers } from '../../ops/wiring/workers.ts'
+import { checkSystem } from '../../ops/system.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
@@ -69,14 +74,14 @@ export function deadLettersCommand(io: Io): Command {
     const found = await listWithPages(system, listing, { onPage, isOldestFirst: !options.json }).finally(progress.end)
 
     const { items, ...rest } = found
-    const deployed = found.holds?.length ? await readHandlerNames(system) : []
+    const names = found.holds?.length ? await readCurrentNames(checkSystem('dead-letters', system)) : NO_NAMES
     const pauses = found.holds?.length ? await readPausesIfPossible(checkSystem('dead-letters', system)) : []
     printer?.end(rest)
     return {
       ...(!data && { json: each ? found : { ...rest, total: items.length } }),
       text: [
         !data && (each ? describeEach(items) : describeGroups(found)),
-        describeSummary(found, { each, seen, cause, deployed, pauses, filter: filterOf(options) }),
+        describeSummary(found, { each, seen, cause, names, pauses, filter: filterOf(options) }),
       ],
       hints: (found.next ?? after ?? found.aborted) === undefined && filterHints(options, items, 'repeat'),
       ok: items.length + found.hidden + unlistedLedgers(found.unchecked).length === 0,
@@ -139,24 +144,17 @@ export const SEE_ALL = '`dead-letters` without a selection shows the names and f
 /**
  * Input for the summary below the list of dead letters. `each` and `cause` come from the flags `--each` and `--cause`.
  * `seen` counts all ledger rows and DLQ messages that were read, whether or not they matched the filter.
- * `deployed` has the handlers that are known to exist.
  */
 type SummaryInput = {
   readonly each: boolean
   readonly seen: number
   readonly cause: string | undefined
-  readonly deployed: readonly string[]
+  readonly names: CurrentNames
   readonly pauses: readonly PauseState[]
   readonly filter: Filter
 }
 
-async function readHandlerNames(system: OutboxSystem): Promise<readonly string[]> {
-  const checked = checkSystem('dead-letters', system)
-  const deployed = await readDeployedConsumers(checked, new Set())
-  return [...deployed.consumers, ...(await readWorkers(checked, deployed, new Set()))].flatMap(handlersOf)
-}
-
-function describeSummary(found: DeadLetters, { each, seen, cause, deployed, pauses, filter }: SummaryInput): Block {
+function describeSummary(found: DeadLetters, { each, seen, cause, names, pauses, filter }: SummaryInput): Block {
   const { items, groups, hidden, unchecked, aborted, next } = found
   const holds = withPauses(found.holds ?? [], items, pauses)
   const parked = totalParked(parkedCounts(items, holds))
@@ -173,17 +171,16 @@ function describeSummary(found: DeadLetters, { each, seen, cause, deployed, paus
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''
   const some = `${letters} with ${kinds}${andParked}.`
-  const redrivableLast = holds.toSorted((a, b) => Number(needsRedrive(a, deployed)) - Number(needsRedrive(b, deployed)))
+  const redrivableLast = holds.toSorted((a, b) => Number(needsRedrive(a, names)) - Number(needsRedrive(b, names)))
   const { source, group, failure } = filter
-  const unpaused = holds.filter(({ pause }) => pause === undefined)
-  const releaseAll = releaseAllCommand(unpaused, deployed, items, { source, group, failure, cause })
+  const releaseAll = releaseAllCommand(holds, names, items, { source, group, failure, cause })
 
   return [
     items.length === 0 ? none : some,
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
     redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
-    [...new Set(redrivableLast.map((hold) => `${adviceFor(hold, deployed).text}.`))],
+    distinctReleases(redrivableLast, names).map((release) => `${releaseText(release)}.`),
     releaseAll && commandBlock(releaseAll),
     queueNotes(found),
     !each &&

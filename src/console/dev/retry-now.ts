@@ -1,4 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
+import { readCurrentNames } from '../../ops/dead-letters/current-names.ts'
+import { isAbsent } from '../../ops/holds/release-advice.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { type CheckedSystem, consumerPart, selectsHandler } from '../../ops/system.ts'
@@ -27,6 +29,10 @@ async function findObstacle(
   consumers: readonly DevConsumer[],
   handler: string,
 ): Promise<string | undefined> {
+  // A new name would get the event.
+  const names = await readCurrentNames(system)
+  if (isAbsent(handler, names) && !names.replaced.has(handler)) return `${handler} is no longer deployed.`
+
   const now = system.clock.now()
   const pause = (await readPauses(system, new Set())).find(({ name }) => selectsHandler(name, handler))
   if (pause !== undefined) return `${pauseText(pause, now)}. Resume it first.`

@@ -1,10 +1,23 @@
 import { useContext } from 'preact/hooks'
-import { HOW_TO_RELEASE, waitingHandlers } from '../../base/held-group.ts'
+import { waitingHandlers } from '../../base/held-group.ts'
 import { pluralize } from '../../base/words.ts'
-import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
+import { type Release, releaseCommand, releaseText } from '../../ops/holds/release-advice.ts'
 import type { DeadItem, PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
-import { eventAddress, groupAddress, Name, Notes, nameOf, Table, Time } from './parts.tsx'
+import { handlerInFailure } from '../../table/worker-failure.ts'
+import {
+  ActionButton,
+  Command,
+  eventAddress,
+  groupAddress,
+  Name,
+  Notes,
+  nameOf,
+  Table,
+  Time,
+  useAbout,
+} from './parts.tsx'
 import { ResumeAdvice } from './pause-button.tsx'
+import { createDryRun, MoveButton } from './resolve-buttons.tsx'
 import { SetAside } from './set-aside.tsx'
 import { StatusContext } from './status.ts'
 
@@ -16,25 +29,15 @@ type HeldGroupsProps = {
 
 /** Lists the held groups, with what lets them go on. */
 export function HeldGroups({ items, again }: HeldGroupsProps) {
-  const { holds = [], deployed = [] } = useContext(StatusContext).status ?? {}
+  const { holds = [], releases = [] } = useContext(StatusContext).status ?? {}
   if (holds.length === 0) return null
-
-  const pauses = new Set(holds.flatMap(({ pause }) => pause ?? []))
-  const absent = new Set(holds.filter(({ pause }) => !pause).map((hold) => absentHandlerOf(hold, deployed)))
 
   return (
     <section>
       <h2>Held groups</h2>
-      {Array.from(pauses, (name) => (
-        <ResumeAdvice key={name} name={name} why="Resume it to let its groups go on." />
+      {releases.map((release) => (
+        <Advice key={releaseText(release)} release={release} items={items} again={again} />
       ))}
-      {Array.from(absent, (handler) =>
-        handler === undefined ? (
-          <Notes key="" notes={[`${HOW_TO_RELEASE}.`]} />
-        ) : (
-          <SetAside key={handler} handler={handler} again={again} />
-        ),
-      )}
       <Table
         rows={holds}
         keyOf={({ id, handler }) => `${handler} ${id}`}
@@ -56,5 +59,45 @@ export function HeldGroups({ items, again }: HeldGroupsProps) {
         }}
       />
     </section>
+  )
+}
+
+/** Shows the advice of `status`. The buttons of a deployed handler's dead letter are on its card. */
+function Advice({ release, items, again }: HeldGroupsProps & { readonly release: Release }) {
+  const { isDev } = useAbout()
+  if (release.step === 'resume') return <ResumeAdvice name={release.pause} why="Resume it to let its groups go on." />
+
+  const text = <Notes notes={[`${releaseText(release, isDev ? 'console' : 'command')}.`]} />
+  if (release.step === 'resolve' || release.step === 'wait') return text
+  return (
+    <>
+      {text}
+      {isDev ? (
+        <div class="buttons">
+          <ReleaseButtons release={release} items={items} again={again} />
+        </div>
+      ) : (
+        <Command args={releaseCommand(release)} />
+      )}
+    </>
+  )
+}
+
+function ReleaseButtons({ release, items, again }: HeldGroupsProps & { readonly release: Release }) {
+  if (release.step === 'redrive') {
+    const ids = [release.id]
+    return <ActionButton run={() => createDryRun({ ids }, again)('redrive', ids)}>Release …</ActionButton>
+  }
+  if (!('handler' in release)) return null
+
+  const { handler } = release
+  // A worker's dead letters are listed under one name for all its handlers.
+  const own = items.filter((item) => item.handler === handler || handlerInFailure(item.reason) === handler)
+  const select = { handler, ids: own.map(({ id }) => id) }
+  return (
+    <>
+      {release.step === 'move' && own.length > 0 && <MoveButton select={select} as={release.as} again={again} />}{' '}
+      <SetAside handler={handler} again={again} />
+    </>
   )
 }

@@ -1,14 +1,13 @@
-import { useContext } from 'preact/hooks'
 import { pluralize } from '../../base/words.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { lettersText } from '../../ops/format.ts'
-import { wasRemoved } from '../../ops/holds/release-advice.ts'
+import { absentCommand, absentText } from '../../ops/status/absent-advice.ts'
 import type { NotedLetter, Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible } from './collapsible.tsx'
 import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
-import { ActionButton, Command, eventAddress, nameOf, Sentence, useAbout } from './parts.tsx'
-import { StatusContext } from './status.ts'
+import { ActionButton, Command, eventAddress, Notes, nameOf, Sentence, useAbout } from './parts.tsx'
+import { useAbsent } from './status.ts'
 
 /*
  * The buttons act on exactly what the page shows. So they select by id, and never by an error's text, which other errors
@@ -17,8 +16,11 @@ import { StatusContext } from './status.ts'
 
 type Action = 'redrive' | 'discard'
 type LetterSelection = { readonly ids: readonly string[]; readonly handler?: string }
+/** Options that the dry run and its confirmation share. */
+type Options = { readonly as?: string; readonly retrying?: true }
 type Plan = Omit<Resolved, 'spared'> & {
   readonly action: Action
+  readonly options: Options
   /** The ids that the dry run was given. The card's own can have grown since. */
   readonly asked: readonly string[]
   readonly spared: readonly string[]
@@ -45,36 +47,60 @@ const FEW_IDS = 5
 
 /**
  * Renders the Redrive and Discard buttons, which show a dry run and ask for confirmation. The console is read-only for
- * a deployed system, so there it shows the `redrive` CLI command instead. A handler that is not deployed gets no redrive.
+ * a deployed system, so there it shows the `redrive` CLI command instead. An absent handler gets the advice of `status`.
  */
 export function ResolveButtons({ select, onTheWay = [], failure, again }: ResolveProps) {
   const { isDev } = useAbout()
-  const isAbsent = wasRemoved(select.handler ?? '', useContext(StatusContext).status?.deployed ?? [])
-  const absence = <p class="note">This handler is no longer deployed. Redrive its dead letters once it is back.</p>
-  if (!isDev) return isAbsent ? absence : <RedriveCommand select={select} failure={failure} />
-
-  const dryRun: DryRun = async (action, asked, { spared = [], outOfOrder } = {}) => {
-    const request = { select: { ...select, ids: asked }, dryRun: true, reason: 'dry run', outOfOrder }
-    const plan = { ...(await postAction<Resolved>(action, request)), action, asked, spared, outOfOrder }
-    openDialog.value = <Confirm plan={plan} select={select} close={close} dryRun={dryRun} />
-  }
+  const absent = useAbsent(select.handler)
+  const dryRun = createDryRun(select, again)
+  const advice = absent && <Notes notes={[`${absentText(absent, isDev ? 'console' : 'command')}.`]} />
+  if (!isDev && absent === undefined) return <RedriveCommand select={select} failure={failure} />
+  if (!isDev)
+    return (
+      <>
+        {advice}
+        {absent?.next.step === 'move' && <Command args={absentCommand(absent)} />}
+      </>
+    )
 
   const planDiscard = (): Promise<void> => {
     const resting = select.ids.filter((id) => !onTheWay.includes(id))
     return resting.length > 0 ? dryRun('discard', resting, { spared: onTheWay }) : dryRun('discard', select.ids)
   }
 
+  return (
+    <>
+      {advice}
+      <div class="buttons">
+        {absent === undefined && <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>}
+        {absent?.next.step === 'move' && <MoveButton select={select} as={absent.next.as} again={again} />}{' '}
+        <ActionButton run={planDiscard}>Discard …</ActionButton>
+      </div>
+    </>
+  )
+}
+
+type MoveProps = { readonly select: LetterSelection; readonly as: string; readonly again: ResolveProps['again'] }
+
+/** Redrives a renamed handler's events under its new name. The events that are parked behind them move too. */
+export function MoveButton({ select, as, again }: MoveProps) {
+  const dryRun = createDryRun(select, again, { as })
+  return <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive as {as} …</ActionButton>
+}
+
+/** Returns the function that makes a dry run, and opens the dialog that confirms it. */
+export function createDryRun(select: LetterSelection, again: ResolveProps['again'], options: Options = {}): DryRun {
   const close = (): void => {
     openDialog.value = undefined
     void again?.()
   }
 
-  return (
-    <div class="buttons">
-      {isAbsent ? absence : <ActionButton run={() => dryRun('redrive', select.ids)}>Redrive …</ActionButton>}{' '}
-      <ActionButton run={planDiscard}>Discard …</ActionButton>
-    </div>
-  )
+  const dryRun: DryRun = async (action, asked, { spared = [], outOfOrder } = {}) => {
+    const request = { ...options, select: { ...select, ids: asked }, dryRun: true, reason: 'dry run', outOfOrder }
+    const plan = { ...(await postAction<Resolved>(action, request)), action, options, asked, spared, outOfOrder }
+    openDialog.value = <Confirm plan={plan} select={select} close={close} dryRun={dryRun} />
+  }
+  return dryRun
 }
 
 function RedriveCommand({ select: { ids, handler }, failure }: ResolveProps) {
@@ -114,7 +140,7 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   const confirm = async (reason: string | undefined): Promise<void> => {
     const [only, ...others] = Object.keys(counts)
     const handler = select.handler ?? (others.length === 0 ? only : undefined)
-    const request = { select: { ids, handler }, reason, outOfOrder }
+    const request = { ...plan.options, select: { ids, handler }, reason, outOfOrder }
     const changed = new Error(
       `Nothing was ${words.done}, because these events have changed since this dialog opened. Close it, and look again.`,
     )

@@ -3,7 +3,7 @@ import { lettersText } from '../../ops/format.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
-import { ActionButton, Command, Name, useAbout } from './parts.tsx'
+import { ActionButton, Command, useAbout } from './parts.tsx'
 
 type SetAsideProps = {
   /** A handler that holds groups, although it is no longer deployed. */
@@ -45,19 +45,6 @@ export function SetAside({ handler, again }: SetAsideProps) {
     )
   }
 
-  return (
-    <>
-      <p class="note">
-        <Name text={handler} /> is no longer deployed, so its events block their groups. Set them aside to let the
-        groups go on.
-      </p>
-      {isDev ? (
-        <div class="buttons">
-          <ActionButton run={dryRun}>Set aside …</ActionButton>
-        </div>
-      ) : (
-        <Command args={commandLine('redrive', [], { handler, 'set-aside': true })} />
-      )}
-    </>
-  )
+  if (!isDev) return <Command args={commandLine('redrive', [], { handler, 'set-aside': true })} />
+  return <ActionButton run={dryRun}>Set aside …</ActionButton>
 }

@@ -1,11 +1,13 @@
 import { pluralize } from '../../base/words.ts'
 import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
+import { AbsentRetries } from './absent-retries.tsx'
 import { postAction } from './api-client.ts'
 import { Collapsible, Lines, TruncatedList } from './collapsible.tsx'
 import { NextRun } from './next-run.tsx'
 import { ActionButton, EventLink, Name, nameOf, Sentence, StateLabel, Time, useAbout } from './parts.tsx'
 import { ResolveButtons } from './resolve-buttons.tsx'
+import { useAbsent } from './status.ts'
 
 /** Caps the indentation, so that deeply nested events still have room for their text. */
 const MAX_INDENT = 4
@@ -52,6 +54,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
 function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
   const { isDev } = useAbout()
   const { name, stateName, text, nextAt, planned, cursor, runs, steps } = handler
+  const absent = useAbsent(name)
 
   return (
     <div class="handling">
@@ -60,7 +63,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
           <Name text={name} /> <StateLabel name={stateName} text={text} />{' '}
           <NextRun handler={name} at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
-        {isDev && nextAt !== undefined && !planned && (
+        {isDev && !absent && nextAt !== undefined && !planned && (
           <ActionButton run={() => postAction('retry', { id, handler: name })}>Retry now</ActionButton>
         )}
       </div>
@@ -74,6 +77,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
         <p class="note">It has run {pluralize(runs, 'time')}. Not all runs are listed.</p>
       )}
       <Steps steps={steps} />
+      {absent && nextAt !== undefined && <AbsentRetries handler={absent} events={[{ id, nextAt }]} />}
       {(stateName === 'dead' || stateName === 'redriven') && <ResolveButtons select={{ ids: [id], handler: name }} />}
     </div>
   )

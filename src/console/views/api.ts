@@ -5,12 +5,14 @@ import type { RedriveOutcome, RedriveSummary } from '../../ops/dead-letters/redr
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
 import type { ParkedCounts } from '../../ops/holds/parked-counts.ts'
+import type { Release } from '../../ops/holds/release-advice.ts'
 import type { MapConsumer, MapHandler, SystemMap } from '../../ops/map/system-map.ts'
 import type { HandlerState, Rate } from '../../ops/planned-waits.ts'
 import type { Retry, RetryList } from '../../ops/show/list-retries.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
 import type { GroupView } from '../../ops/show/show-group.ts'
 import type { NameInHandler, NameInOutbox } from '../../ops/state-names.ts'
+import type { AbsentHandler } from '../../ops/status/absent-steps.ts'
 import type { OutboxStatus, Pulse } from '../../ops/status/status.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { DeadItem, PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
@@ -251,8 +253,9 @@ export type ApiResponses = {
     /** The deployed consumers whose functions may not start, each with the command that prints its log. */
     readonly failedStarts?: readonly Readonly<Record<'consumer' | 'text' | 'shell', string>>[]
     readonly paused?: PausedEvents | undefined
-    /** The names of all handlers that are known to exist. */
-    readonly deployed?: readonly string[] | undefined
+    /** What releases the held groups, with each advice once. */
+    readonly releases?: readonly Release[]
+    readonly absent?: readonly AbsentHandler[] | undefined
     readonly parked?: ParkedCounts | undefined
     /** The number of DLQ messages whose dead letters are known to be resolved. */
     readonly leftover?: number | undefined

@@ -16,22 +16,31 @@ export type Figure = {
 }
 
 export function figuresOf(status: Status): readonly Figure[] {
-  const { pending, scheduled, workers, consumers, dead, paused, planned } = status
+  const { pending, scheduled, workers, consumers, dead, paused, planned = [] } = status
   const totals = totalsOf(status)
   const queues = consumers.map(({ queue }) => queue)
   const { count: unstarted = 0, bound } = paused?.unstarted ?? {}
+  // `status` counts neither of these as waiting.
+  const backlog = {
+    name: 'in backlogs',
+    count: planned.reduce((sum, { count }) => sum + count, 0),
+    more: planned.some(({ capped }) => capped),
+  }
+  const forPause = {
+    name: 'paused, not started',
+    count: unstarted,
+    more: bound === 'at-least',
+    fewer: bound === 'at-most',
+  }
 
   return [
     { name: 'pending', count: pending.count, more: pending.capped },
     ...workers.map(({ source, count, capped }) => ({ name: `pending for workers of ${source}`, count, more: capped })),
     { name: 'in queues', count: queues.some(({ unread }) => unread) ? undefined : messagesIn(queues) },
     { name: 'retrying', count: totals.retrying, bad: true },
-    {
-      name: 'waiting',
-      count: totals.waiting + unstarted,
-      more: bound === 'at-least' || planned?.some(({ capped }) => capped),
-      fewer: bound === 'at-most',
-    },
+    { name: 'waiting', count: totals.waiting },
+    ...(planned.length === 0 ? [] : [backlog]),
+    ...(paused === undefined ? [] : [forPause]),
     { name: 'dead', count: totals.dead, more: dead.capped, bad: true },
     { name: 'parked', count: totals.parked, bad: true },
     { name: 'scheduled', count: scheduled.count, more: scheduled.capped },

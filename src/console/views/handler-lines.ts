@@ -1,14 +1,16 @@
-import { HOW_TO_RELEASE, holdText, isOfWorker } from '../../base/held-group.ts'
+import { holdText, isOfWorker } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { pluralize } from '../../base/words.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { totalParked } from '../../ops/holds/parked-counts.ts'
-import { absentHandlerOf } from '../../ops/holds/release-advice.ts'
+import { distinctReleases, releaseText } from '../../ops/holds/release-advice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
-import { adviceFor, isParkedForPause } from '../../ops/pause/paused-letters.ts'
+import { isParkedForPause } from '../../ops/pause/paused-letters.ts'
+import { absentText } from '../../ops/status/absent-advice.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { InternalStatus } from '../../ops/status/status.ts'
+import { withoutWorkerLetters } from '../../ops/status/worker-letters.ts'
 import { selectsHandler } from '../../ops/system.ts'
 import { earliest, type RankedLine } from './banner-line.ts'
 import { type PausedEvents, pausedText } from './paused-text.ts'
@@ -29,7 +31,10 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
  *   - If the two parts have different errors, each stands in the line of its own error.
  */
 
-type Status = Pick<InternalStatus, 'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'deployed' | 'parked'> & {
+type Status = Pick<
+  InternalStatus,
+  'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'names' | 'absent' | 'parked'
+> & {
   readonly paused?: PausedEvents | undefined
 }
 type Counts = Pick<HandlerStatus, 'dead' | 'parked' | 'retrying' | 'waiting'>
@@ -43,19 +48,13 @@ type Entry = Counts &
 const NAMED_HOLDS = 5
 
 /** The details of a line about held groups. */
-export function holdDetails(holds: Status['holds'], deployed: Status['deployed'] = []): readonly string[] {
-  const advice = holds.map((hold) => {
-    if (hold.pause !== undefined) return adviceFor(hold, deployed).text
-    const absent = absentHandlerOf(hold, deployed)
-    return absent === undefined
-      ? HOW_TO_RELEASE
-      : `${absent} is no longer deployed. Set its dead letters aside to let its groups go on`
-  })
-  return [...holds.slice(0, NAMED_HOLDS).map(holdText), ...new Set(advice)]
+export function holdDetails(holds: Status['holds'], names?: Status['names']): readonly string[] {
+  const advice = distinctReleases(holds, names).map((release) => releaseText(release, 'console'))
+  return [...holds.slice(0, NAMED_HOLDS).map(holdText), ...advice]
 }
 
 export function handlerLines(status: Status): readonly RankedLine[] {
-  const entries = status.handlers
+  const entries = withoutWorkerLetters(status.handlers)
     .flatMap((handler) => entriesOf(handler, status.pauses))
     .filter((entry) => !(isOnlyParked(entry) && isParkedForPause(entry.name, status.holds)))
   // An entry whose error is unknown gets a line of its own.
@@ -99,11 +98,13 @@ function lettersEntry({ errors, ...handler }: HandlerStatus): Entry {
 }
 
 /** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
-function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed, parked }: Status): RankedLine {
+function errorLine(entries: readonly Entry[], { at, holds, pauses, names, absent = [], parked }: Status): RankedLine {
   const withLetters = entries.filter(({ part }) => part !== 'retries')
   const withRetries = entries.filter(({ part }) => part !== 'letters')
   const held = holds.filter((hold) => !isOfWorker(hold) && withLetters.some(({ name }) => name === hold.handler))
   const selfPauses = pauses.filter((pause) => isSelfPause(pause, withRetries))
+
+  const gone = absent.filter((one) => entries.some(({ name }) => name === one.name))
 
   const isDead = entries.some((entry) => countLetters(entry) > 0)
   // A young failure may still resolve itself.
@@ -132,7 +133,8 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses, deployed, par
     details: [
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText(entry)}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
-      ...holdDetails(held, deployed),
+      ...(held.length === 0 ? gone.map((handler) => absentText(handler, 'console')) : []),
+      ...holdDetails(held, names),
     ],
     next: { screen: isDead ? '/dead-letters' : '/retries' },
     ...earliest([...entries, ...held]),

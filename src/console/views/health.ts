@@ -1,5 +1,6 @@
 import type { InTurn } from '../../base/one-at-a-time.ts'
 import { pluralize } from '../../base/words.ts'
+import { distinctReleases } from '../../ops/holds/release-advice.ts'
 import { type Concern, noticeText } from '../../ops/notice.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
 import { correctFailingSince } from '../../ops/status/failing-since.ts'
@@ -34,12 +35,15 @@ export async function readHealth(
   const paused = await countPausedEvents(system, read, dev)
   const status = { ...read, paused, concerns: [...lost, ...read.concerns] }
 
-  const { lastLetterAt, deployed, parked, leftover } = read
+  const { lastLetterAt, absent, parked, leftover } = read
+  const releases = distinctReleases(read.holds, read.names)
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
   // message's plain text.
-  const named = status.notes.filter((note) => !note.isGuess).map((note) => noticeText(note, systemFlags))
+  const named = status.notes
+    .filter((note) => !note.isGuess && note.kind !== 'absent-handler')
+    .map((note) => noticeText(note, systemFlags))
 
   if (dev === undefined) {
     const causes = findRootCauses({ ...status, handlers }, system.consumers)
@@ -51,7 +55,8 @@ export async function readHealth(
       paused,
       failedStarts,
       lastLetterAt,
-      deployed,
+      releases,
+      absent,
       parked,
       leftover,
       notes: named,
@@ -79,7 +84,8 @@ export async function readHealth(
     ...toPublicStatus({ ...status, concerns }),
     paused,
     lastLetterAt,
-    deployed,
+    releases,
+    absent,
     parked,
     leftover,
     causes,

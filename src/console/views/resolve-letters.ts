@@ -1,5 +1,6 @@
 import { countParked } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
+import { NEW_IDEMPOTENCY_KEY } from '../../ops/dead-letters/check-new-name.ts'
 import { foreseeRelease } from '../../ops/dead-letters/foresee-release.ts'
 import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../../ops/dead-letters/redrive.ts'
 import { withLabels } from '../../ops/find/event-labels.ts'
@@ -10,7 +11,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../../ops/sy
 import type { NotedLetter, Resolved } from './api.ts'
 import { lineOf } from './local-events.ts'
 
-export type ResolveRequest = RedriveOptions & { readonly setAside?: boolean }
+export type ResolveRequest = RedriveOptions & { readonly setAside?: boolean; readonly as?: string }
 
 /** A dialog names this many events. */
 const MAX_NOTED = 20
@@ -37,10 +38,17 @@ export async function resolveLetters(
 
   const checked = checkSystem('console', system)
   const handlers = taken.map(({ handler }) => handler)
-  const consequences = await (action === 'discard' ? foreseeRelease(checked, taken) : pauseWarnings(checked, handlers))
+  const consequences =
+    action === 'discard'
+      ? (await foreseeRelease(checked, taken, 'console')).map(({ text }) => text)
+      : await pauseWarnings(checked, handlers)
   return {
     ...resolved,
-    notes: [...(summary.notes ?? []), ...consequences],
+    notes: [
+      ...(summary.notes ?? []),
+      ...consequences,
+      ...(request.as === undefined ? [] : [`They go to ${request.as}. ${NEW_IDEMPOTENCY_KEY}`]),
+    ],
     noted: await describeNoted(checked, noted.slice(0, MAX_NOTED)),
     moreNoted: Math.max(0, noted.length - MAX_NOTED),
   }

@@ -1,45 +1,110 @@
-import { type HeldGroup, HOW_TO_RELEASE } from '../../base/held-group.ts'
+import { HOW_TO_RELEASE } from '../../base/held-group.ts'
 import { commandLine, type Flags } from '../command-line.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
+import type { PausableHold } from '../pause/paused-letters.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 
-/* What releases a held group? All commands and the console give this advice. */
+/*
+ * What releases a held group? All commands and the console give this advice. The first rule that applies decides.
+ *
+ *   1. It only waits for a pause.                                   resume
+ *   2. It waits for an absent handler that has a new name.          move
+ *   3. It waits for another absent handler.                         set-aside
+ *   4. Its first event is a dead letter.                            resolve
+ *   5. Its first event is parked, so nothing would wake it.         redrive
+ *   6. Otherwise, its first event is under way.                     wait
+ *
+ * Setting a renamed handler's events aside would let the group's later events overtake them. The browser uses the words.
+ */
 
-/** What releases a held group. `text` has no final period, and `command` is a dry run. */
-type Release = { readonly text: string; readonly command: string }
+/** `deployed` has the handlers that are known to exist, and `replaced` the new names of those that seem renamed. */
+export type CurrentNames = {
+  readonly deployed: readonly string[]
+  readonly replaced: ReadonlyMap<string, readonly string[]>
+}
 
-/** Returns the deployed handler that seems to be the new name of an absent one. */
-export type FindSuccessor = (absent: string) => string | undefined
+export const NO_NAMES: CurrentNames = { deployed: [], replaced: new Map() }
 
-/** `deployed` has the names of all handlers that are known to exist. */
-export function releaseOf(hold: HeldGroup, deployed: readonly string[], findSuccessor?: FindSuccessor): Release {
-  // After a consumer's rename, no handler of its old name is known.
-  const removed = absentHandlerOf(hold, deployed) ?? [hold.handler].find((name) => findSuccessor?.(name))
-  const as = removed && findSuccessor?.(removed)
-  // Setting a renamed handler's events aside would let the group's later events overtake them.
-  if (as !== undefined)
-    return {
-      text: `${removed} is no longer deployed, so its events block the group. If ${as} is its new name, redrive them with --as. Otherwise, use --set-aside: the group goes on, and they stay dead letters until you redrive or discard them`,
-      command: commandLine('redrive', [], { handler: removed, as }),
+export type Release =
+  | { readonly step: 'resume'; readonly pause: string }
+  | { readonly step: 'move'; readonly handler: string; readonly as: string }
+  | { readonly step: 'set-aside'; readonly handler: string }
+  | { readonly step: 'resolve' | 'redrive' | 'wait'; readonly id: string }
+
+/** Commands name their flags. The console has buttons instead. */
+export type Audience = 'command' | 'console'
+
+export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES): Release {
+  const { id, state = 'dead', pause } = hold
+  if (pause !== undefined) return { step: 'resume', pause }
+
+  const absent = [hold.handler, ...hold.handlers].filter((name) => isAbsent(name, names))
+  const [handler] = absent
+  if (handler !== undefined) {
+    // After a split or a merge, `redrive` keeps what must not move to that name.
+    const [as] = names.replaced.get(handler) ?? []
+    return as === undefined ? { step: 'set-aside', handler } : { step: 'move', handler, as }
+  }
+
+  if (state === 'dead') return { step: 'resolve', id }
+  return { step: state === 'parked' ? 'redrive' : 'wait', id }
+}
+
+const ASIDE = 'the group goes on, and they stay dead letters until you redrive or discard them'
+
+/** It has no final period. */
+export function releaseText(release: Release, audience: Audience = 'command'): string {
+  const isCommand = audience === 'command'
+  const blocks = (handler: string): string => `${handler} is no longer deployed, so its events block the group`
+  switch (release.step) {
+    case 'resume':
+      return `${release.pause} is paused. Resume it to let the group go on`
+    case 'move': {
+      const [move, setAside] = isCommand ? ['with --as', 'use --set-aside'] : ['under that name', 'set them aside']
+      return `${blocks(release.handler)}. If ${release.as} is its new name, redrive them ${move}. Otherwise, ${setAside}: ${ASIDE}`
     }
-  if (removed !== undefined)
-    return {
-      text: `${removed} is no longer deployed, so its events block the group. If you have renamed it, redrive them with --as. Otherwise, set them aside: the group goes on, and they stay dead letters until you redrive or discard them`,
-      command: commandLine('redrive', [], { handler: removed, 'set-aside': true }),
+    case 'set-aside': {
+      const first = isCommand ? 'If you have renamed it, redrive them with --as. Otherwise, set' : 'Set'
+      return `${blocks(release.handler)}. ${first} them aside: ${ASIDE}`
     }
+    case 'resolve':
+      return HOW_TO_RELEASE
+    case 'redrive':
+      return 'A redrive releases such a group'
+    case 'wait':
+      return 'The parked events follow once that event is handled'
+  }
+}
 
-  const redrive = commandLine('redrive', [hold.id])
-  if (hold.state === 'dead') return { text: HOW_TO_RELEASE, command: redrive }
-  if (hold.state === 'parked') return { text: 'A redrive releases such a group', command: redrive }
-  return { text: 'The parked events follow once that event is handled', command: commandLine('show', [hold.id]) }
+/** It changes nothing without `--yes`. */
+export function releaseCommand(release: Release): string {
+  switch (release.step) {
+    case 'resume':
+      return commandLine('resume', [release.pause])
+    case 'move':
+      return commandLine('redrive', [], { handler: release.handler, as: release.as })
+    case 'set-aside':
+      return commandLine('redrive', [], { handler: release.handler, 'set-aside': true })
+    case 'wait':
+      return commandLine('show', [release.id])
+    default:
+      return commandLine('redrive', [release.id])
+  }
+}
+
+/** Returns one release for each different advice. */
+export function distinctReleases(holds: readonly PausableHold[], names?: CurrentNames): readonly Release[] {
+  const all = holds.map((hold) => releaseOf(hold, names))
+  return [...new Map(all.map((release) => [releaseText(release), release])).values()]
 }
 
 /** Up to this many holds are released by their ids. */
 const FEW_HOLDS = 5
 
-/** Whether the advice for this hold is to redrive it. */
-export function needsRedrive(hold: HeldGroup, deployed: readonly string[]): boolean {
-  return (hold.state === 'dead' || hold.state === 'parked') && absentHandlerOf(hold, deployed) === undefined
+/** Whether the advice for this hold is a plain redrive. */
+export function needsRedrive(hold: PausableHold, names: CurrentNames): boolean {
+  const { step } = releaseOf(hold, names)
+  return step === 'resolve' || step === 'redrive'
 }
 
 /**
@@ -47,27 +112,23 @@ export function needsRedrive(hold: HeldGroup, deployed: readonly string[]): bool
  * in several handlers, which only the listed `items` show. `filter` narrows a selection by handler.
  */
 export function releaseAllCommand(
-  holds: readonly HeldGroup[],
-  deployed: readonly string[],
+  holds: readonly PausableHold[],
+  names: CurrentNames,
   items: readonly DeadItem[],
   filter: Flags = {},
 ): string | undefined {
-  const due = holds.filter((hold) => needsRedrive(hold, deployed))
+  const due = holds.filter((hold) => needsRedrive(hold, names))
   if (due.length === 0) return undefined
   if (due.length <= FEW_HOLDS) return commandLine('redrive', [...new Set(due.map(({ id }) => id))])
 
   const alsoDead = items.filter(({ state, behind }) => state === 'dead' && behind !== undefined)
-  const names = [...due, ...alsoDead].map(({ handler }) => handler).filter((name) => !wasRemoved(name, deployed))
-  return commandLine('redrive', [], { handler: names.sort(), ...filter })
+  const handlers = [...due, ...alsoDead].map(({ handler }) => handler).filter((name) => !isAbsent(name, names))
+  return commandLine('redrive', [], { handler: handlers.sort(), ...filter })
 }
 
-/** The first handler that the group waits for, although it is no longer deployed. */
-export function absentHandlerOf(hold: HeldGroup, deployed: readonly string[]): string | undefined {
-  return [hold.handler, ...hold.handlers].find((name) => wasRemoved(name, deployed))
-}
-
-/** If no handler of its consumer is known, the consumer may only be unknown to this command. */
-export function wasRemoved(handler: string, deployed: readonly string[]): boolean {
+/** If no handler of its consumer is known, the consumer may only be unknown to this command, unless it was renamed. */
+export function isAbsent(handler: string, { deployed, replaced }: CurrentNames): boolean {
+  if (replaced.has(handler)) return true
   const consumer = handler.slice(0, handler.indexOf('/') + 1)
   if (consumer === '' || isConsumerWide(handler)) return false
   return !deployed.includes(handler) && deployed.some((name) => name.startsWith(consumer))

@@ -2,7 +2,7 @@ import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { type HeldGroup, summarizeWorkerHold } from '../../base/held-group.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
+import { type RowKey, rowNames } from '../../table/row.ts'
 import { handlerInFailure } from '../../table/worker-failure.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { countHeldRows } from '../store/dynamo-held-rows.ts'
@@ -25,14 +25,14 @@ export async function readWorkerHolds(
   return holds.sort((a, b) => a.since - b.since || a.id.localeCompare(b.id))
 }
 
-/** Like `readWorkerHolds`, for the keys of dead rows. It reads only the rows in the groups of the workers' sources. */
-export async function readHoldsOfSources(
+/** Reads those of the dead rows that belong to the workers' sources. */
+export async function readRowsOfSources(
   system: CheckedSystem,
   dead: readonly RowKey[],
   sources: readonly string[],
-): Promise<readonly HeldGroup[]> {
-  const keys = dead.filter((key) => isOrderedKey(key) && sources.includes(rowNames(key)?.source ?? ''))
+): Promise<readonly RowSummary[]> {
+  const keys = dead.filter((key) => sources.includes(rowNames(key)?.source ?? ''))
   const rows: RowSummary[] = []
   for (const page of chunksOf(keys, KEYS_PER_READ)) rows.push(...(await readSummaries(system, page)))
-  return readWorkerHolds(system, rows)
+  return rows
 }

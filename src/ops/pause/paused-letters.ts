@@ -1,7 +1,6 @@
-import type { HeldGroup } from '../../base/held-group.ts'
-import { commandLine } from '../command-line.ts'
-import { type FindSuccessor, releaseOf } from '../holds/release-advice.ts'
+import { type HeldGroup, holdsAmong } from '../../base/held-group.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
+import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { type PauseState, readPauses } from './pause.ts'
 
@@ -11,6 +10,9 @@ import { type PauseState, readPauses } from './pause.ts'
  *   1. A redriven dead letter of a paused handler.
  *   2. A held group whose first event belongs to a paused handler, unless that event still needs a redrive.
  *   3. A held group whose first event was redriven, and that has parked events for a paused handler.
+ *
+ * A consumer parks a redriven dead letter of a held group again before it notices the pause. That event is the first of
+ * its hold, and waits behind nothing. So lists and counts show it as redriven, like one without a group.
  */
 
 /** `pause` is the name of the pause that the group waits for. */
@@ -22,6 +24,42 @@ const pauseOf = (handler: string, pauses: readonly PauseState[]): string | undef
 /** Rule 1. */
 export function waitsForPause({ redriven, handler }: DeadItem, pauses: readonly PauseState[]): boolean {
   return redriven === true && pauseOf(handler, pauses) !== undefined
+}
+
+const isParkedAgain = ({ item, round }: DeadLetter): boolean => item.state === 'parked' && round > 0
+
+const asRedriven = (letter: DeadLetter): DeadLetter => ({
+  ...letter,
+  item: { ...letter.item, state: 'dead', redriven: true, reason: letter.failure ?? PAUSED_REASON },
+})
+
+export const PAUSED_REASON = 'redriven, and waiting for the pause to end'
+
+function pausedHeads(letters: readonly DeadLetter[], pauses: readonly PauseState[]): ReadonlySet<string> {
+  const heads = pauses.length === 0 ? [] : holdsAmong(letters).map(({ head }) => head)
+  return new Set(heads.flatMap((head) => (isParkedAgain(head) && pauseOf(head.name, pauses) ? head.tag : [])))
+}
+
+/** Shows the dead letters that were parked again as redriven. `letters` must have the first event of each hold. */
+export function withPausedHeads(letters: readonly DeadLetter[], pauses: readonly PauseState[]): readonly DeadLetter[] {
+  const tags = pausedHeads(letters, pauses)
+  return letters.map((letter) => (tags.has(letter.tag) ? asRedriven(letter) : letter))
+}
+
+/** Like {@link withPausedHeads}, for one letter at a time. It sends requests only once it meets one that was parked again. */
+export function createPausedHeadLookup(system: CheckedSystem): (letter: DeadLetter) => Promise<DeadLetter> {
+  const read = async (): Promise<ReadonlySet<string>> => {
+    const pauses = await readPausesIfPossible(system)
+    if (pauses.length === 0) return new Set()
+    return pausedHeads((await readStoredLetters(system, { unchecked: new Set() })).letters, pauses)
+  }
+
+  let tags: Promise<ReadonlySet<string>> | undefined
+  return async (letter) => {
+    if (!isParkedAgain(letter)) return letter
+    tags ??= read()
+    return (await tags).has(letter.tag) ? asRedriven(letter) : letter
+  }
 }
 
 /** Rules 2 and 3. `items` must have the first event of each hold. */
@@ -45,19 +83,6 @@ export function withPauses(
 export function isParkedForPause(handler: string, holds: readonly PausableHold[]): boolean {
   const own = holds.filter(({ handlers }) => handlers.includes(handler))
   return own.length > 0 && own.every(({ pause }) => pause !== undefined)
-}
-
-/** What lets a held group go on. `deployed` has the names of all handlers that are known to exist. */
-export function adviceFor(
-  hold: PausableHold,
-  deployed: readonly string[],
-  findSuccessor?: FindSuccessor,
-): ReturnType<typeof releaseOf> {
-  if (hold.pause === undefined) return releaseOf(hold, deployed, findSuccessor)
-  return {
-    text: `${hold.pause} is paused. Resume it to let the group go on`,
-    command: commandLine('resume', [hold.pause]),
-  }
 }
 
 /** For a remark beside another result, which a failure of this read must not hide. */

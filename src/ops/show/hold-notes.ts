@@ -1,13 +1,14 @@
-import { holdText, summarizeHold } from '../../base/held-group.ts'
+import { holdsAmong, holdText, summarizeHold } from '../../base/held-group.ts'
 import { isDone } from '../../ledger/format/state.ts'
+import { currentNames } from '../dead-letters/current-names.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { listHoldsAround } from '../holds/list-holds.ts'
+import { releaseOf, releaseText } from '../holds/release-advice.ts'
 import { readWorkerHolds } from '../holds/worker-holds.ts'
 import type { PauseState } from '../pause/pause.ts'
-import { adviceFor, withPauses } from '../pause/paused-letters.ts'
+import { withPausedHeads, withPauses } from '../pause/paused-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
-import { handlersOf } from '../wiring/handler-names.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 import { readWorkers } from '../wiring/workers.ts'
 import type { EventNote } from './event-notes.ts'
@@ -31,10 +32,13 @@ export async function readHoldNotes(
   )
   const first = own?.summary.state === 'worker' ? await findFirstInLine(system, own.summary) : own?.summary
   const ofWorkers = await readWorkerHolds(system, first === undefined ? [] : [first])
-  const heads = listed.flat().map(({ head }) => head.item)
-  const holds = withPauses([...listed.flat().map(summarizeHold), ...ofWorkers], heads, await readingPauses)
+  const pauses = await readingPauses
+  const ofConsumers = listed.flat().flatMap(({ members }) => holdsAmong(withPausedHeads(members, pauses)))
+  const heads = ofConsumers.map(({ head }) => head.item)
+  const holds = withPauses([...ofConsumers.map(summarizeHold), ...ofWorkers], heads, pauses)
+  if (holds.length === 0) return []
 
   const workers = ofWorkers.length === 0 ? [] : await readWorkers(system, recipients, unchecked)
-  const deployed = [...recipients.all, ...workers].flatMap(handlersOf)
-  return holds.map((hold) => ({ text: `${holdText(hold)}. ${adviceFor(hold, deployed).text}.` }))
+  const names = currentNames(recipients.all, workers)
+  return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseText(releaseOf(hold, names))}.` }))
 }

@@ -6,11 +6,19 @@ import { pluralize, shellQuote } from '../../base/words.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime } from '../format.ts'
-import { type FindSuccessor, needsRedrive, releaseAllCommand } from '../holds/release-advice.ts'
+import {
+  type CurrentNames,
+  NO_NAMES,
+  needsRedrive,
+  releaseAllCommand,
+  releaseCommand,
+  releaseOf,
+  releaseText,
+} from '../holds/release-advice.ts'
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
-import { adviceFor, type PausableHold } from '../pause/paused-letters.ts'
+import type { PausableHold } from '../pause/paused-letters.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {
   LONGEST_RETENTION_MS,
@@ -24,11 +32,11 @@ import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
+import { absentConcerns, absentNotes } from './absent-advice.ts'
+import type { AbsentHandler } from './absent-steps.ts'
 import { READ_LOG } from './function-logs.ts'
 import { LATE_MS, type PlannedWaits } from './planned.ts'
 import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
-import { renameConcerns } from './rename-concerns.ts'
-import type { RenamedHandler } from './renamed-handlers.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
 import { countDeadLetters } from './totals.ts'
@@ -100,8 +108,8 @@ const NEAR_DEADLINE_MS = 7 * 86_400_000
 /**
  * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
  * `leftover` is the number of DLQ messages whose dead letters are already resolved. `unrouted` contains one example
- * pending event for each source and type that matches no route. `deployed` has the handlers that are known to exist,
- * and `items` the ledgers' dead letters and parked events.
+ * pending event for each source and type that matches no route. `items` has the
+ * ledgers' dead letters and parked events.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -109,28 +117,26 @@ export function judgeStatus(
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
   unrouted: readonly RowSummary[] = [],
-  deployed: readonly string[] = [],
+  names: CurrentNames = NO_NAMES,
   items: readonly DeadItem[] = [],
-  renamed: readonly RenamedHandler[] = [],
+  absent: readonly AbsentHandler[] = [],
 ): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
-  // An old name's events are not late for any of the usual reasons, so its next step replaces those concerns.
-  const isCurrent = ({ name }: { readonly name: string }): boolean => !renamed.some((one) => one.name === name)
+  // An absent handler's events are not late for any of the usual reasons, so its next step replaces those concerns.
+  const isCurrent = ({ name }: { readonly name: string }): boolean => !absent.some((one) => one.name === name)
   const planned = judgePlanned({
     ...facts,
     planned: (facts.planned ?? []).filter((one) => isCurrent(one) || one.late === 0),
   })
-  // After a split or a merge, `redrive` keeps what must not move to that name.
-  const findSuccessor: FindSuccessor = (absent) => renamed.find(({ name }) => name === absent)?.newNames[0]
-  const holds = [...aboutHolds(facts, deployed, items, findSuccessor)]
+  const holds = [...aboutHolds(facts, names, items)]
   const isNews = ({ kind, command }: InternalConcern): boolean =>
     kind === 'late' || !holds.some((hold) => hold.command === command)
 
   return {
     concerns: [
-      ...renamed.flatMap(renameConcerns).filter(isNews),
+      ...absent.flatMap(absentConcerns).filter(isNews),
       ...aboutOutbox(facts, system, unrouted),
       ...aboutHandlers(facts, leftover, isCurrent),
       ...holds,
@@ -142,6 +148,7 @@ export function judgeStatus(
     notes: [
       ...unrouted.map((row) => ({ kind: 'no-route', text: noRouteText(row) })),
       ...aboutUnpolled(facts, backlogs),
+      ...absent.flatMap(absentNotes),
       ...planned.notes,
       ...longQueueNotices(facts),
       ...aboutLeftovers(leftover),
@@ -293,18 +300,16 @@ function* aboutHandlers(
 
 function* aboutHolds(
   { holds }: StatusFacts,
-  deployed: readonly string[],
+  names: CurrentNames,
   items: readonly DeadItem[],
-  findSuccessor: FindSuccessor,
 ): Generator<InternalConcern> {
-  const isDue = (hold: PausableHold): boolean =>
-    hold.pause === undefined && needsRedrive(hold, deployed) && findSuccessor(hold.handler) === undefined
-  const releaseAll = releaseAllCommand(holds.filter(isDue), deployed, items)
-  const named = holds.slice(0, NAMED_HOLDS).map((hold) => ({ hold, release: adviceFor(hold, deployed, findSuccessor) }))
-  for (const [n, { hold, release }] of named.entries()) {
-    const comesNext = release.text === named[n + 1]?.release.text
-    const text = comesNext ? holdText(hold) : `${holdText(hold)}. ${release.text}`
-    const command = (isDue(hold) && releaseAll) || release.command
+  const isDue = (hold: PausableHold): boolean => needsRedrive(hold, names)
+  const releaseAll = releaseAllCommand(holds, names, items)
+  const named = holds.slice(0, NAMED_HOLDS)
+  const advice = named.map((hold) => releaseText(releaseOf(hold, names)))
+  for (const [n, hold] of named.entries()) {
+    const text = advice[n] === advice[n + 1] ? holdText(hold) : `${holdText(hold)}. ${advice[n]}`
+    const command = (isDue(hold) && releaseAll) || releaseCommand(releaseOf(hold, names))
     yield { kind: 'held', text, since: hold.since, command, ...causeOf([hold]) }
   }
 

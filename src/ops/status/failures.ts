@@ -2,7 +2,14 @@ import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
 import { heldGroups } from '../holds/list-holds.ts'
 import type { PauseState } from '../pause/pause.ts'
-import { isParkedForPause, type PausableHold, waitsForPause, withPauses } from '../pause/paused-letters.ts'
+import {
+  isParkedForPause,
+  PAUSED_REASON,
+  type PausableHold,
+  waitsForPause,
+  withPausedHeads,
+  withPauses,
+} from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
@@ -17,7 +24,7 @@ export type HandlerStatus = {
   readonly retrying: number
   /**
    * The number of events that are deferred without using up an attempt, as after `retryLater`. It includes redriven
-   * dead letters that wait for a pause, unless they are parked. Events that wait for a rate limit or for their next page of
+   * dead letters that wait for a pause. Events that wait for a rate limit or for their next page of
    * work are not included. `status` reports those in its `planned` field.
    */
   readonly waiting: number
@@ -27,6 +34,11 @@ export type HandlerStatus = {
    */
   readonly paused?: number
   readonly dead: number
+  /**
+   * How many of the dead letters are dead rows of a worker. Absent if there are none.
+   * @hidden
+   */
+  readonly deadRows?: number
   /** How many of the dead letters have been redriven but not yet picked up by a consumer. Absent if there are none. */
   readonly redriven?: number
   readonly parked: number
@@ -90,12 +102,13 @@ export async function readFailures(
   }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
-  const [pauses, { letters }, ...open] = await Promise.all([
+  const [pauses, stored, ...open] = await Promise.all([
     readingPauses,
     readStoredLetters(system, { unchecked }),
     ...ledgers(system).map((ledger) => readRetriesAndWaits(ledger, unchecked)),
   ])
 
+  const letters = withPausedHeads(stored.letters, pauses)
   const lists = open.map((one) => one.retries)
   const planned = open.flatMap((one) => [...one.planned.keys()]).sort((a, b) => a.name.localeCompare(b.name))
   const isPlanned = ({ handler, state }: DeadItem): boolean =>
@@ -129,7 +142,7 @@ export async function readFailures(
   }
 }
 
-function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNullable<HandlerStatus['ofDead']> {
+export function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNullable<HandlerStatus['ofDead']> {
   const oldestFirst = items.toSorted((a, b) => a.since - b.since)
   const causes = [...Map.groupBy(oldestFirst, ({ reason }) => failureKind(reason)).values()]
   const { id = '', reason = '' } = causes.sort((a, b) => b.length - a.length)[0]?.[0] ?? {}
@@ -141,7 +154,6 @@ function mainFailure(items: readonly (Retry | DeadItem)[], now: number): NonNull
   }
 }
 
-const PAUSED_REASON = 'redriven, and waiting for the pause to end'
 const PARKED_FOR_PAUSE = 'parked until the pause ends'
 
 function summarize(

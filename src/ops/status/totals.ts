@@ -5,22 +5,22 @@ import { messagesIn, type StatusFacts } from './status-facts.ts'
 
 /** `leftover` is the number of DLQ messages whose dead letters are known to be resolved. */
 type Counted = Pick<StatusFacts, 'handlers' | 'consumers'> & { readonly leftover?: number | undefined }
-type Facts = Counted & Pick<StatusFacts, 'dead' | 'planned'> & { readonly parked?: ParkedCounts | undefined }
+type Facts = Counted & Pick<StatusFacts, 'dead'> & { readonly parked?: ParkedCounts | undefined }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
 
 /** The consumers' dead letters. If no ledger stores one, the DLQs are counted, unless they begin with stale copies. */
 export function countDeadLetters({ handlers, consumers, leftover = 0 }: Counted): number {
-  const stored = sum(handlers.map(({ dead }) => dead))
+  const stored = sum(handlers.map(({ dead, deadRows = 0 }) => dead - deadRows))
   return stored > 0 || leftover > 0 ? stored : messagesIn(consumers.map(({ deadLetters }) => deadLetters))
 }
 
 /** A parked event counts once. In the other states, an event counts for each handler, as in their lists. */
 export function totalsOf(facts: Facts): Record<'retrying' | 'waiting' | 'dead' | 'parked', number> {
-  const { handlers, dead, planned = [], parked } = facts
+  const { handlers, dead, parked } = facts
   return {
     retrying: sum(handlers.map(({ retrying }) => retrying)),
-    waiting: sum([...handlers.map(({ waiting }) => waiting), ...planned.map(({ count }) => count)]),
+    waiting: sum(handlers.map(({ waiting }) => waiting)),
     dead: dead.count + countDeadLetters(facts),
     parked: totalParked(parked),
   }

@@ -29,6 +29,13 @@ import { showManyConsumers } from './many-consumers.ts'
 import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
 import { findOneCustomer } from './one-customer.ts'
+import {
+  countPausedRedrives,
+  discardAfterRollback,
+  endRemovedRetry,
+  endRenamedRetry,
+  moveHeldGroup,
+} from './one-verdict.ts'
 import { repairPurge } from './purged-queue.ts'
 import { foldRepeats } from './repeats.ts'
 import { failAgain } from './second-failure.ts'
@@ -106,6 +113,11 @@ const SCENES = [
   listNames,
   separateOutput,
   setAside,
+  moveHeldGroup,
+  discardAfterRollback,
+  endRemovedRetry,
+  endRenamedRetry,
+  countPausedRedrives,
   redriveHeldGroup,
   redriveOvertaken,
   redrivePaused,

@@ -75,9 +75,8 @@ export async function redriveDeployedPause(page: Page): Promise<void> {
 
   await page.goto(shop.url())
   await shows(page, 'up to 4 events wait for it')
-  // The redriven event of the group is parked again.
-  await figure(page, /^2 .*waiting$/)
-  await figure(page, /^2 .*parked$/)
+  await figure(page, /^3 .*waiting$/)
+  await figure(page, /^1 .*parked$/)
   await figure(page, /^0 .*dead$/)
   await open(page, 'Dead letters')
   await shows(page, 'npx dynamodb-outbox resume shop/ship')

@@ -23,14 +23,14 @@ export async function pauseHandler(page: Page, folder: string): Promise<void> {
   await page.locator('.handler', { hasText: 'shop/ship' }).getByRole('button', { name: 'Pause' }).click()
   await page.locator('.handler .paused').waitFor()
   for (const event of [{ group: 'a' }, { group: 'a' }, {}, { type: 'order.paid' }]) await shop.write(event)
-  await figure(page, /^3 .*waiting$/)
+  await figure(page, /^3 .*paused, not started$/)
   await shows(page, /shop\/ship is paused by console.*: 3 events wait for it/)
   await examine(page, 'paused')
 
   await open(page, 'Retries')
   await press(page, 'Resume')
   await open(page, 'Overview')
-  await figure(page, /^0 .*waiting$/)
+  await page.locator('.figure', { hasText: 'paused' }).waitFor({ state: 'detached' })
   await page.locator('td .handled').nth(4).waitFor()
   say('a pause shows its waiting events, and the page can set and end it')
 }
@@ -66,7 +66,7 @@ export async function showDeployedPause(page: Page): Promise<void> {
   await shop.world.run()
 
   await page.goto(shop.url())
-  await figure(page, /^2 .*waiting$/)
+  await figure(page, /^2 .*paused, not started$/)
   await open(page, 'Retries')
   await shows(page, '2 events wait for it')
   assert.equal(await page.getByRole('button', { name: /Pause|Resume/ }).count(), 0)

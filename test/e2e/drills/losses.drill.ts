@@ -127,7 +127,7 @@ it('`verify` resends an event that was never retried because a rollback temporar
   drill.deploy({ handlers: [handler('pay')] })
   await drill.run(4 * HOUR + LATER)
   expect((await drill.type('status', 1)).words).toMatch(
-    /shop\/mail has not tried .* rollback .*`verify` with --after-seconds 0 --repair/,
+    /shop\/mail is no longer deployed, and has 1 unfinished event.* Follow "Roll back"/,
   )
   retrying.clear()
   drill.deploy()

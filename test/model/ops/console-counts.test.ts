@@ -3,8 +3,11 @@ import { seededRandom } from '../../../src/cli/demo/chance.ts'
 import type { DevTools } from '../../../src/console/views/api.ts'
 import { figuresOf, retriesIn } from '../../../src/console/views/figures.ts'
 import { readHealth } from '../../../src/console/views/health.ts'
+import { resolveLetters } from '../../../src/console/views/resolve-letters.ts'
 import { permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { type Release, releaseCommand } from '../../../src/ops/holds/release-advice.ts'
 import { discard, listDeadLetters, listRetries, pause, redrive, resume } from '../../../src/ops/index.ts'
+import { absentCommand } from '../../../src/ops/status/absent-advice.ts'
 import { selectsHandler } from '../../../src/ops/system.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
@@ -14,6 +17,9 @@ import { seeds } from '../runs.ts'
 /*
  * An operator pauses, redrives and discards at random. After each step, the overview's numbers must equal those of the
  * lists and of `status`. At the end, the events that wait for a pause must be those that run after it.
+ *
+ * The second model also renames and rolls back a handler, and sets its events aside. The page's advice must be that of
+ * `status`, must fit what was really deployed, and must release each group.
  */
 
 const NAMES = ['mail', 'ship']
@@ -45,7 +51,8 @@ async function compare(shop: WiredShop, paused: ReadonlySet<string>, timers: num
     pending: 0,
     'in queues': queue.visible + queue.inFlight,
     retrying: retrying.length,
-    waiting: waiting.length + (status.paused?.unstarted.count ?? 0),
+    waiting: waiting.length,
+    ...(paused.size > 0 && { 'paused, not started': status.paused?.unstarted.count }),
     dead: dead.length,
     parked: new Set(parked.map(({ id }) => id)).size,
     scheduled: timers,
@@ -55,17 +62,30 @@ async function compare(shop: WiredShop, paused: ReadonlySet<string>, timers: num
 
   const inBanner = status.causes.map(({ text }) => Number(/: (\d+) dead/.exec(text)?.[1] ?? 0))
   expect(sum(inBanner)).toBe(dead.length)
-  for (const { text, failure } of status.causes.filter(({ text }) => /: \d+ dead/.test(text))) {
-    const errors = dead.filter(({ handler }) => text.includes(handler)).map(({ reason }) => reason)
+  for (const { text, details, failure } of status.causes.filter(({ text }) => /: \d+ dead/.test(text))) {
+    // A line for more than two handlers names them in its details.
+    const names = [text, ...details.filter((line) => /^\S+: \d+ dead/.test(line))].join()
+    const errors = dead.filter(({ handler }) => names.includes(handler)).map(({ reason }) => reason)
     if (!failure?.hasOthers) expect(new Set(errors)).toEqual(new Set([failure?.text]))
   }
 
   const { words } = await typeIn(shop, 'status')
-  for (const name of NAMES.map((one) => `c/${one}`)) {
+  for (const name of new Set([...letters, ...retries].map(({ handler }) => handler))) {
     const row = [retrying, waiting, dead, parked].map((items) => items.filter(({ handler }) => handler === name).length)
     if (sum(row) > 0) expect(words).toContain(`${name} ${row.join(' ')} `)
   }
   expect(Number(/! (\d+) dead letter/.exec(words)?.[1] ?? 0)).toBe(dead.length)
+
+  for (const hold of holds.filter(({ id, handler }) =>
+    waitForPause.some((one) => one.id === id && one.handler === handler),
+  ))
+    expect(hold.state).not.toBe('parked')
+  for (const release of status.releases?.filter(
+    ({ step }) => step !== 'resolve' && step !== 'redrive' && step !== 'wait',
+  ) ?? [])
+    expect(words).toContain(releaseCommand(release))
+  for (const handler of status.absent?.filter(({ next }) => next.step === 'move' || next.step === 'redrive') ?? [])
+    expect(words).toContain(absentCommand(handler))
 }
 
 it.each(seeds(50))('the overview agrees with the lists and with `status`, seed %i', async (seed) => {
@@ -134,4 +154,88 @@ it.each(seeds(50))('the overview agrees with the lists and with `status`, seed %
   expect(local).toEqual({ count: ran })
   if (deployed?.bound === 'at-most') expect(deployed.count).toBeGreaterThanOrEqual(ran)
   else expect(deployed).toEqual({ count: ran })
+})
+
+/** Does what the page's button for this advice does. */
+async function press({ system }: WiredShop, release: Release): Promise<unknown> {
+  if (release.step === 'resume' || release.step === 'wait') return undefined
+  if ('id' in release) return resolveLetters(system, 'redrive', { ...ANN, select: { ids: [release.id] } })
+  const how = release.step === 'move' ? { as: release.as } : { setAside: true }
+  return resolveLetters(system, 'redrive', { ...ANN, select: { handler: release.handler }, ...how })
+}
+
+it.each(seeds(12))('the page advises like `status` after renames and rollbacks, seed %i', async (seed) => {
+  const random = seededRandom(seed)
+  const pick = <One>(all: readonly One[]): One => all[Math.floor(random() * all.length)] as One
+  const shop = openWiredShop({ names: ['mail'], seed })
+  const { system } = shop
+  let [keys, version, isRolledBack] = [0, 0, false]
+  const current = (): string => `ship${version}`
+
+  shop.handle = ({ handler }) => {
+    if (handler !== 'mail' && random() < 0.4) throw permanentError('no truck')
+  }
+  const write = () => shop.write({ key: String(++keys), group: pick(['a', 'a', 'b', undefined]) })
+  /** The ledger learns of a version with its first message. */
+  const deploy = async (names: readonly string[]): Promise<void> => {
+    shop.skip(3 * HOUR)
+    shop.deploy({ names })
+    await shop.write({ key: String(++keys) })
+    await shop.run(MINUTE)
+  }
+  const advice = async (): Promise<readonly Release[]> => (await readHealth(system, undefined)).releases ?? []
+  const follow = async (): Promise<void> => {
+    for (const release of await advice()) await press(shop, release)
+  }
+  const rename = async (): Promise<void> => {
+    if (isRolledBack) return
+    version += 1
+    await deploy(['mail', current()])
+  }
+  const rollBackOrReturn = (): Promise<void> => {
+    isRolledBack = !isRolledBack
+    return deploy(isRolledBack ? ['mail'] : ['mail', current()])
+  }
+  const discardHolder = async (): Promise<void> => {
+    const hold = (await listDeadLetters(system)).holds?.find(({ state }) => state === 'dead')
+    if (hold === undefined) return
+    const request = { ...WHY, select: { ids: [hold.id], handler: hold.handler } }
+    const { notes = [] } = await resolveLetters(system, 'discard', { ...request, dryRun: true })
+    const waitsForAbsent = hold.handlers.some(
+      (name) => name !== 'c/mail' && (isRolledBack || name !== `c/${current()}`),
+    )
+    if (waitsForAbsent) expect(notes.join()).toMatch(/^1 group stays held/)
+    await discard(system, request)
+  }
+
+  await deploy(['mail'])
+  await deploy(['mail', current()])
+  for (let step = 0; step < STEPS; step += 1) {
+    await pick<() => Promise<unknown>>([
+      write,
+      write,
+      write,
+      write,
+      write,
+      rename,
+      rollBackOrReturn,
+      follow,
+      discardHolder,
+    ])()
+    await shop.run(pick([MINUTE, 15 * MINUTE]))
+    await compare(shop, new Set(), 0)
+
+    for (const release of await advice()) {
+      if (release.step === 'set-aside') expect(isRolledBack).toBe(true)
+      if (release.step === 'move') expect([isRolledBack, release.as]).toEqual([false, `c/${current()}`])
+    }
+  }
+
+  shop.fix()
+  for (let round = 0; round <= version + 2; round += 1) {
+    await follow()
+    await shop.run(15 * MINUTE)
+  }
+  expect((await listDeadLetters(system)).holds).toBeUndefined()
+  expect(shop.done.filter((run) => run.startsWith('mail '))).toHaveLength(keys)
 })

@@ -3,6 +3,7 @@ import { HOW_TO_RELEASE } from '../../../src/base/held-group.ts'
 import { findRootCauses } from '../../../src/console/views/root-causes.ts'
 import { forget, listDeadLetters, readStatus, showEvent, verify } from '../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../src/ops/status/status.ts'
+import { totalsOf } from '../../../src/ops/status/totals.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { openHeldPrices } from '../../support/setups/held-prices.ts'
 
@@ -30,6 +31,13 @@ it("`status` reports a worker's held group and its dead row, and calls nothing o
       },
     ])
   }
+})
+
+it("`status` counts a worker's dead letter for its handler, and once in the total", async () => {
+  const shop = await openShop()
+  const status = await shop.answered(readStatus(shop.system))
+  expect(status.handlers).toMatchObject([{ name: 'shop/h', dead: 1, example: shop.hold.id }])
+  expect(totalsOf(status).dead).toBe(1)
 })
 
 it("the console's banner names the held group under the dead row", async () => {

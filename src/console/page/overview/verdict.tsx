@@ -129,8 +129,7 @@ function judge(
   const inDeployment = `The deployment has ${pluralize(problems.length, 'problem')}, listed below`
   if (problems.some(({ severity }) => severity === 'error')) return ['bad', inDeployment]
 
-  // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
-  const { retrying, waiting } = totalsOf({ ...status, planned: [] })
+  const { retrying, waiting } = totalsOf(status)
   const open = [
     retrying > 0 && `${pluralize(retrying, 'event is', 'events are')} retrying`,
     waiting > 0 && `${pluralize(waiting, 'event is', 'events are')} waiting`,

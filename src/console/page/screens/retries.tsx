@@ -6,6 +6,7 @@ import type { ListedRetry } from '../../views/api.ts'
 import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
 import { pausedText } from '../../views/paused-text.ts'
+import { AbsentRetries } from '../absent-retries.tsx'
 import { postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import { NextRun } from '../next-run.tsx'
@@ -26,7 +27,7 @@ import {
   useAbout,
 } from '../parts.tsx'
 import { PauseButton } from '../pause-button.tsx'
-import { StatusContext } from '../status.ts'
+import { StatusContext, useAbsent } from '../status.ts'
 
 export function RetriesScreen() {
   const { url } = useLocation()
@@ -141,6 +142,7 @@ function Totals() {
 function Alike({ first, all }: { readonly first: ListedRetry; readonly all: readonly ListedRetry[] }) {
   const { isDev } = useAbout()
   const { handler, state, reason, turn } = first
+  const absent = useAbsent(handler)
   const isPlanned = first.planned !== undefined && !first.putOff
   const isSame = isPlanned || all.every((one) => one.reason === reason)
 
@@ -159,6 +161,7 @@ function Alike({ first, all }: { readonly first: ListedRetry; readonly all: read
         <p class="failure">{reason}</p>
       )}
       {turn && !isPlanned && <p>Each retry waits for its turn, because {limitText(turn)}.</p>}
+      {absent && <AbsentRetries handler={absent} events={all} />}
       <Table
         rows={all}
         keyOf={({ id }) => id}
@@ -180,7 +183,7 @@ function Alike({ first, all }: { readonly first: ListedRetry; readonly all: read
             ) : (
               <>
                 <NextRun handler={handler} at={nextAt} />{' '}
-                {isDev && !isPlanned && !turn && !hasCrashed && (
+                {isDev && !absent && !isPlanned && !turn && !hasCrashed && (
                   <ActionButton run={() => postAction('retry', { id, handler })}>Retry now</ActionButton>
                 )}
               </>

@@ -1,0 +1,67 @@
+import { type CurrentNames, isAbsent } from '../holds/release-advice.ts'
+import type { StatusFacts } from './status-facts.ts'
+
+/*
+ * What is the next step for the events that are still listed under a handler that is no longer deployed? `status` and
+ * the console both show it. The first rule that applies decides.
+ *
+ *   1. It has no new name, so only the operator knows whether it will be back.         decide
+ *   2. It has dead letters or parked events.                                           move
+ *   3. A new name has dead letters.                                                    redrive
+ *   4. One of its retries is not late yet, or a new name has some.                     wait
+ *   5. Otherwise.                                                                      discard
+ */
+
+/** The unfinished events of a handler that was removed or rolled back, or seems renamed, split or merged. */
+export type AbsentHandler = {
+  readonly name: string
+  readonly newNames: readonly string[]
+  /** Its dead letters and parked events. */
+  readonly stored: number
+  /** Its retrying and waiting events, which it will never try again. `late` of them are past their time. */
+  readonly open: number
+  readonly late: number
+  readonly next:
+    | { readonly step: 'decide' | 'wait' | 'discard' }
+    | { readonly step: 'move'; readonly as: string }
+    | { readonly step: 'redrive'; readonly handlers: readonly string[] }
+}
+
+type Facts = Pick<StatusFacts, 'handlers' | 'planned'>
+type Counts = Pick<AbsentHandler, 'stored' | 'open' | 'late'> & { readonly dead: number }
+
+export function findAbsentHandlers(facts: Facts, names: CurrentNames): readonly AbsentHandler[] {
+  const listed = new Set([...facts.handlers, ...(facts.planned ?? [])].map(({ name }) => name))
+  return [...listed]
+    .filter((name) => isAbsent(name, names))
+    .map((name) => {
+      const { stored, open, late } = countsOf(facts, name)
+      const handler = { name, newNames: names.replaced.get(name) ?? [], stored, open, late }
+      return { ...handler, next: nextStep(facts, handler) }
+    })
+}
+
+function countsOf(facts: Facts, name: string): Counts {
+  const isOwn = (one: { readonly name: string }): boolean => one.name === name
+  const { dead = 0, parked = 0, retrying = 0, waiting = 0, late = 0 } = facts.handlers.find(isOwn) ?? {}
+  const planned = facts.planned?.filter(isOwn) ?? []
+  return {
+    dead,
+    stored: dead + parked,
+    open: planned.reduce((sum, { count }) => sum + count, retrying + waiting),
+    late: planned.reduce((sum, one) => sum + one.late, late),
+  }
+}
+
+function nextStep(facts: Facts, { newNames, stored, open, late }: Omit<AbsentHandler, 'next'>): AbsentHandler['next'] {
+  const [as] = newNames
+  if (as === undefined) return { step: 'decide' }
+  if (stored > 0) return { step: 'move', as }
+
+  const handlers = newNames.filter((one) => countsOf(facts, one).dead > 0)
+  if (handlers.length > 0) return { step: 'redrive', handlers }
+
+  const isBusy = ({ open, stored }: Counts): boolean => open + stored > 0
+  const isUnderWay = late < open || newNames.some((one) => isBusy(countsOf(facts, one)))
+  return { step: isUnderWay ? 'wait' : 'discard' }
+}
