@@ -1,9 +1,10 @@
-import { DEV_SYSTEM_PATH, type DevSystem } from '../console/views/dev-system.ts'
+import { DEV_SYSTEM_PATH, type DevSystem, UNLOADED_PATH, WAITS_FOR_CODE } from '../console/views/dev-system.ts'
 import { CONSUMERS_VARIABLE, DEV_VARIABLE } from '../deployment/settings.ts'
 import { connectionEnvironment } from '../testing/lambda/connection.ts'
 import { type Io, usageError } from './io.ts'
 
-const ASK_MS = 10_000
+/** Longer than `dev` waits for code that is loading. */
+const ASK_MS = 20_000
 const PORT = /^\d{1,5}$/
 
 /** Returns the port of the `dev` whose environment this is, from `dev … -- bash` or from {@link connectToDev}. */
@@ -18,7 +19,7 @@ export function devPortIn(env: Io['env']): string | undefined {
 export async function connectToDev(port: string, io: Io): Promise<void> {
   if (!PORT.test(port)) throw usageError('--dev must be the port in the address that `dev` prints, such as 4870.')
 
-  const found = await askDev(port, io.signal).catch(() => undefined)
+  const found = await askDev<DevSystem>(port, DEV_SYSTEM_PATH, io.signal).catch(() => undefined)
   if (typeof found?.address?.dynamoEndpoint !== 'string' || typeof found.address.sqsEndpoint !== 'string')
     throw usageError(`No \`dev\` is running on port ${port}. Start it, and copy the command from its page again.`)
 
@@ -37,8 +38,18 @@ export async function connectToDev(port: string, io: Io): Promise<void> {
   }
 }
 
-async function askDev(port: string, stopped: AbortSignal): Promise<DevSystem | undefined> {
+/** For `verify` on the system of `dev`. Throws a usage error that names the files whose code has not loaded. */
+export async function refuseUnloadedCode(io: Io): Promise<void> {
+  const port = devPortIn(io.env)
+  if (port === undefined) return
+
+  const files = await askDev<readonly string[]>(port, UNLOADED_PATH, io.signal).catch(() => undefined)
+  if (Array.isArray(files) && files.length > 0)
+    throw usageError(`${WAITS_FOR_CODE} Not loaded: ${files.join(', ')}. The output of \`dev\` says why.`)
+}
+
+async function askDev<Answer>(port: string, path: string, stopped: AbortSignal): Promise<Answer | undefined> {
   const signal = AbortSignal.any([stopped, AbortSignal.timeout(ASK_MS)])
-  const answer = await fetch(`http://127.0.0.1:${port}${DEV_SYSTEM_PATH}`, { signal, redirect: 'error' })
-  return (await answer.json()) as DevSystem | undefined
+  const answer = await fetch(`http://127.0.0.1:${port}${path}`, { signal, redirect: 'error' })
+  return (await answer.json()) as Answer | undefined
 }

@@ -23,8 +23,15 @@ import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { ApiResponses, ConsoleInfo, Crash, DevTools } from './views/api.ts'
 import type { RootCause } from './views/banner-line.ts'
 import { readDevMap } from './views/dev-map.ts'
-import { crashLines, idleEndLines, loadProblem, retriesWithCrashes, statusWithCrashes } from './views/dev-problems.ts'
-import { DEV_SYSTEM_PATH } from './views/dev-system.ts'
+import {
+  findUnloaded,
+  loadProblem,
+  readDevProblems,
+  requireLoadedCode,
+  retriesWithCrashes,
+  statusWithCrashes,
+} from './views/dev-problems.ts'
+import { DEV_SYSTEM_PATH, UNLOADED_PATH } from './views/dev-system.ts'
 import { notFoundText, readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
@@ -160,10 +167,7 @@ function addReads(
   })
   const loadProblems = (): readonly RootCause[] =>
     dev?.files().flatMap((file) => loadProblem(file, checked.clock.now()) ?? []) ?? []
-  answer('dev-problems', async () => {
-    const crashed = [...crashLines(await crashes()), ...(dev?.files().flatMap(idleEndLines) ?? [])]
-    return { causes: [...loadProblems(), ...crashed], isLoading: dev?.files().some(({ loading }) => loading) ?? false }
-  })
+  answer('dev-problems', async () => (dev === undefined ? { causes: [] } : readDevProblems(dev, checked.clock.now())))
   answer('map', () =>
     dev === undefined ? readMap(checked, deployment, declared, emits) : readDevMap(checked, dev.files()),
   )
@@ -218,7 +222,8 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
  * Adds the endpoints for `verify`. Running `verify` changes nothing, but it scans the whole outbox table, so starting
  * it requires a POST.
  */
-function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
+function addVerify(app: Hono, { system, dev }: ConsoleOptions, runs: VerifyRuns): void {
+  const { clock } = checkSystem('console', system)
   app.get('/api/verify', (c) => {
     const run = runs.latest()
     const earlier = undefinedIfEmpty(runs.losses().filter((loss) => loss !== run))
@@ -229,12 +234,19 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
   )
 
   const act = actionsOf(app)
-  act('verify', runs.start)
+  act('verify', async (check: Parameters<VerifyRuns['start']>[0]) => {
+    if (dev !== undefined) await requireLoadedCode(dev, clock)
+    runs.start(check)
+  })
   act('verify-stop', runs.stop)
 
   if (dev === undefined) return
+  app.get(UNLOADED_PATH, async (c) => c.json((await findUnloaded(dev, clock)).map(({ file }) => file)))
   for (const action of ['repair', 'accept'] as const)
-    act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
+    act(action, async (request: VerifyActionInput) => {
+      await requireLoadedCode(dev, clock)
+      return runs.act(action, { ...request, by })
+    })
 }
 
 function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools, withDlqs: InTurn): void {

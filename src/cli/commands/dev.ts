@@ -46,6 +46,7 @@ export function devCommand(io: Io): Command {
       ...splitArguments(args, typed),
       tables: parseTables(options),
       queues: parseQueues(options),
+      envFiles: options.envFile ?? [],
       port: portOf(options),
       print: (text: string) => void process.stdout.write(text),
       isTerminal: process.stdout.isTTY,
@@ -56,7 +57,7 @@ export function devCommand(io: Io): Command {
 
     // Load the env files before `startDev`, which replaces the AWS credentials, profile and endpoints with local ones.
     // That way, an env file cannot point the handlers at a real AWS account.
-    const { warnings, origins } = loadEnvFiles(options.envFile ?? [], process.env)
+    const { warnings, origins } = loadEnvFiles(settings.envFiles, process.env)
     for (const warning of warnings) io.err(`warning: ${warning}\n`)
 
     const endpoint = process.env['DYNAMODB_ENDPOINT']

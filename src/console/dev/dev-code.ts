@@ -26,6 +26,8 @@ type DevCode = {
   readonly processes: ProcessFunction
   readonly shared: Runner<SqsEvent>
   readonly alone: Runner<SqsEvent>
+  /** Kills the processes that still run older code. */
+  readonly stopOld: () => void
   /**
    * Loads the current code with the first loader that works. If none does, rejects with the first error. `onFirstError`
    * gets that error before the other tries, which can take long.
@@ -105,10 +107,15 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, onId
     return shared.stop()
   }
 
+  const stopOld = (): void => {
+    shared.stopOld()
+    alone.stopOld()
+  }
+
   const processes: ProcessFunction = {
     createRunner: (scale, variables) => current.createRunner(scale, variables),
     kill: () => current.kill(),
     running: () => current.running(),
   }
-  return { processes, shared: { ...shared, stop }, alone, load }
+  return { processes, shared: { ...shared, stop }, alone, stopOld, load }
 }

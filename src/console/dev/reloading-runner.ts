@@ -7,9 +7,12 @@ export type ReloadingRunner<Event> = Runner<Event> & {
    * is still in the start-up code may never get further, so it ends with `REPLACED`.
    */
   readonly reload: () => void
+  /** Kills the processes of older code. An invocation that has reached the consumer ends with `OUTDATED`. */
+  readonly stopOld: () => void
 }
 
 export const REPLACED: Error = new Error('The code has changed before it reached its consumer.')
+export const OUTDATED: Error = new Error('dev has ended this slow run, to repeat it with the code that you have saved.')
 
 /** A runner whose module can be loaded again after its code has changed. */
 export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRunner<Event> {
@@ -18,10 +21,13 @@ export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRu
   let current: Generation = { runner: create(), running: new Set() }
   const alive = new Set([current])
 
-  const leave = (generation: Generation): void => {
-    if (generation === current || generation.running.size > 0) return
+  const end = (generation: Generation): void => {
     alive.delete(generation)
     void generation.runner.stop()
+  }
+
+  const leave = (generation: Generation): void => {
+    if (generation !== current && generation.running.size === 0) end(generation)
   }
 
   const track =
@@ -37,7 +43,9 @@ export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRu
       try {
         return await run({ ...invocation, report })
       } catch (error) {
-        throw generation === current || running.has(requestId) ? error : REPLACED
+        if (generation === current) throw error
+        if (!running.has(requestId)) throw REPLACED
+        throw alive.has(generation) ? error : OUTDATED
       } finally {
         running.delete(requestId)
         leave(generation)
@@ -50,6 +58,9 @@ export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRu
       current = { runner: create(), running: new Set() }
       alive.add(current)
       leave(old)
+    },
+    stopOld: () => {
+      for (const generation of alive) if (generation !== current) end(generation)
     },
     prepare: () => {
       const generation = current

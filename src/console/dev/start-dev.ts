@@ -15,6 +15,7 @@ import { throughTurborepo } from '../../testing/kit/turborepo.ts'
 import { createTypeRouter, type TypeRouter } from '../../testing/type-router.ts'
 import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
+import { changedEnvText, RESTART } from '../views/dev-problems.ts'
 import { createAppQueues } from './app-queues.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
 import { describeError } from './error-advice.ts'
@@ -22,6 +23,7 @@ import { retryNow } from './retry-now.ts'
 import { sendNow } from './send-now.ts'
 import { startApp } from './start-app.ts'
 import { createTerminal } from './terminal.ts'
+import { watchEnvFiles } from './watch-env-files.ts'
 import { watchSources } from './watch-sources.ts'
 
 type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
@@ -31,6 +33,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly tables: AppTables
   /** The names of the app's own queues. Default: none. */
   readonly queues?: readonly string[]
+  /** The env files that are already loaded. `dev` asks for a restart if one changes. Default: none. */
+  readonly envFiles?: readonly string[]
   readonly port: number | undefined
   /**
    * The command that starts the user's app, or an empty array for none. It gets the environment variables of the first
@@ -58,7 +62,7 @@ const RELAY_SETTINGS = { logger: QUIET, [EVERY_REGION]: true }
  * consumers and the console. Throws `ENGINE_MISSING` if no DynamoDB emulator is installed.
  */
 export async function startDev(options: DevOptions): Promise<RunningDev> {
-  const { files, tables, queues = [], port, command, explain, page, signal } = options
+  const { files, tables, queues = [], envFiles = [], port, command, explain, page, signal } = options
   const ending: (() => unknown)[] = []
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
@@ -100,7 +104,8 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
       void load()
       say(`dev: the code has changed in ${filesText(changed)}. New attempts run the new code.`)
     })
-    ending.push(watcher.stop)
+    const envWatcher = watchEnvFiles(envFiles, (file) => say(`dev: ${changedEnvText(file)} ${RESTART}`))
+    ending.push(watcher.stop, envWatcher.stop)
 
     for (const [n, file] of files.entries()) {
       // Each consumer has its own ledger, as in a deployment, unless it turns out to share its name.
@@ -137,7 +142,8 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
     await aws.startSweeper(relay).run()
 
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
-    const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
+    const served = consoleOf(aws, router, consumers, envWatcher.changed)
+    const console = await serveConsole({ explain, page, about, ...served }, port)
     ending.push(console.stop)
 
     if (command.length > 0) {
@@ -209,6 +215,7 @@ function consoleOf(
   { dynamo, sqs, clock, outboxTable, address }: LocalAws,
   router: TypeRouter,
   consumers: readonly DevConsumer[],
+  changedEnvFiles: () => readonly string[],
 ): Pick<ConsoleOptions, 'system' | 'dev'> {
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
   const system = { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) }
@@ -220,6 +227,7 @@ function consoleOf(
     system,
     dev: {
       files: () => consumers.map(({ describe }) => describe()),
+      changedEnvFiles,
       runs: (id) => consumers.flatMap(({ runs }) => runs(id)).sort((a, b) => b.at - a.at),
       unhandled: () =>
         router.unhandled().map(({ body, type = '' }) => ({ id: readDeadLetter({ Body: body }).id, type })),

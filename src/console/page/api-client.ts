@@ -28,6 +28,9 @@ async function request(path: string, init: RequestInit = {}): Promise<unknown> {
     throw new Error('The command behind this page has stopped. Start it again, and open the address that it prints.')
   })
 
+  // Node.js answers this itself, without a body.
+  if (answer.status === 431) throw new Error('This text is longer than any id or name. Shorten it.')
+
   const body = await answer.json()
   if (!answer.ok) throw new Error(body.error)
   return body

@@ -38,8 +38,14 @@ export function ConfirmDialog(props: ConfirmDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => {
-    dialog.current?.showModal()
-    reason.current?.focus()
+    const frame = dialog.current
+    if (frame === null) return
+
+    frame.showModal()
+    // The reason is at the end, so its focus would scroll a long dialog past all that there is to read.
+    const first = frame.scrollHeight > frame.clientHeight ? frame : reason.current
+    first?.focus()
+    frame.scrollTop = 0
   }, [])
 
   const submit = async (): Promise<void> => {
@@ -47,7 +53,7 @@ export function ConfirmDialog(props: ConfirmDialogProps) {
   }
 
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+    <dialog ref={dialog} tabIndex={-1} aria-labelledby="question" onClose={close}>
       <h2 id="question">{question}</h2>
       {children}
       <form onKeyDown={ignoreHeldEnter}>

@@ -11,6 +11,7 @@ import type { ConsoleInfo } from '../views/api.ts'
 import { nameOf } from '../views/event-name.ts'
 import type { ApiState } from './api-client.ts'
 import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
+import { useKeptFocus } from './keep-focus.ts'
 import { now } from './now.ts'
 import { relativeTime } from './relative-time.ts'
 
@@ -126,6 +127,7 @@ type ActionButtonProps = {
 export function ActionButton({ run, type = 'button', isDisabled, children }: ActionButtonProps) {
   const failed = useSignal<string | undefined>(undefined)
   const busy = useSignal(false)
+  const button = useKeptFocus()
 
   const click = async (event: MouseEvent): Promise<void> => {
     event.preventDefault()
@@ -142,7 +144,8 @@ export function ActionButton({ run, type = 'button', isDisabled, children }: Act
 
   return (
     <>
-      <button type={type} disabled={busy.value || isDisabled} onClick={click}>
+      {/* A button loses the focus when it becomes `disabled`. */}
+      <button ref={button} type={type} disabled={isDisabled} aria-disabled={busy.value || undefined} onClick={click}>
         {children}
       </button>
       {failed.value !== undefined && <ErrorAlert text={failed.value} />}

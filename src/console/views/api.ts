@@ -50,6 +50,15 @@ export type HandlerRun = {
 /** An invocation that crashed or timed out. `row` is that of the handler that was running, if any was. */
 export type Crash = { readonly id: string; readonly at: number; readonly error: string; readonly row?: HandlerState }
 
+/** An invocation that is still running. `handler` has started last, at `since`, and has printed `output`. */
+export type OpenRun = {
+  readonly id: string
+  readonly invokedAt: number
+  readonly handler?: string
+  readonly since: number
+  readonly output: string
+}
+
 /** A consumer module that `dev` runs. `error` is set if its current code does not load, and says why. */
 export type DevFile = {
   readonly name: string
@@ -60,11 +69,14 @@ export type DevFile = {
   readonly error?: string
   /** Why a process of the current code has ended while no invocation was running. */
   readonly idleEnd?: string
+  readonly slowRuns?: readonly OpenRun[]
 }
 
 /** The extra data and actions that the console has under `dev`. */
 export type DevTools = {
   readonly files: () => readonly DevFile[]
+  /** The env files that differ from what `dev` has read at its start. */
+  readonly changedEnvFiles?: () => readonly string[]
   /** The invocations for an event, the latest first. */
   readonly runs: (id: string) => readonly HandlerRun[]
   /** Returns the events that were not delivered, because no consumer subscribes to their type. */
@@ -263,7 +275,11 @@ export type ApiResponses = {
     readonly lastLetterAt?: number | undefined
   }
   /** What `dev` knows about the code and its processes. Unlike `status`, it is quick to read. */
-  readonly 'dev-problems': { readonly causes: readonly RootCause[]; readonly isLoading: boolean }
+  readonly 'dev-problems': {
+    readonly causes: readonly RootCause[]
+    /** The banner's headline, unless something worse is wrong. */
+    readonly warning?: string
+  }
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails
@@ -281,7 +297,7 @@ export type ApiResponses = {
   readonly 'verify-estimate': { readonly estimate?: ScanEstimate }
   /**
    * The event that prefills the "Send an event" form under `dev`. It is the latest event of the requested type or, if
-   * no type is given, the latest that the app wrote. Empty if there is none.
+   * no type is given, the latest that the app wrote. Empty if there is none. It lacks `data` if that is no longer stored.
    */
   readonly 'last-event': {
     readonly type?: string

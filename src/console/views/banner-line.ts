@@ -17,6 +17,8 @@ export type RootCause = {
   readonly next: { readonly screen: Screen } | { readonly command: string } | { readonly advice: string }
   /** The command of the AWS CLI that prints the log, if `text` says to read it and the function is known. */
   readonly shell?: string
+  /** Under `dev`: an event whose run is slow, and what that run has printed so far. */
+  readonly run?: { readonly id: string; readonly output: string }
 }
 
 export type Screen = '/verify' | '/dead-letters' | '/retries'

@@ -32,7 +32,12 @@ export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
  * How a Lambda invocation ended. Only `dev` can observe this. For a deployed system it is absent, so a handler that has
  * started but stored no result is assumed to be still running.
  */
-export type InvocationEnd = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
+export type InvocationEnd = {
+  readonly timedOut: boolean
+  readonly threwAfterCommit: boolean
+  /** Whether `dev` has ended it, to run newer code. */
+  readonly isOutdated?: boolean
+}
 
 export function describeState(row: HandlerState, ending?: InvocationEnd): HandlerResult {
   const { name, token, attempts, failure, errors } = row
@@ -87,6 +92,7 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
+      if (ending.isOutdated) return { ...result(' with the new code', 'retrying'), hasCrashed: true }
       if (ending.timedOut) return { ...result(', its run timed out', 'retrying'), hasCrashed: true }
       return { ...result(' after a minute, its process crashed', 'retrying'), hasCrashed: true }
   }

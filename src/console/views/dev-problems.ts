@@ -1,12 +1,57 @@
+import type { Clock } from '../../base/clock.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/members.ts'
 import { pluralize } from '../../base/words.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
-import type { ApiResponses, Crash, DevFile } from './api.ts'
+import type { ApiResponses, Crash, DevFile, DevTools, OpenRun } from './api.ts'
 import { earliest, type RootCause } from './banner-line.ts'
+import { WAITS_FOR_CODE } from './dev-system.ts'
 
-/* What only `dev` knows, because no table has it: code that is loading or does not load, and crashed processes. */
+/* What only `dev` knows, because no table has it: code that is loading or does not load, slow runs and crashes. */
 
 export const SLOW_LOAD_SECONDS = 15
+const SLOW_RUN_SECONDS = 10
+const POLL_MS = 100
+
+export const isSlow = ({ since }: OpenRun, now: number): boolean => now - since > SLOW_RUN_SECONDS * 1000
+
+export const changedEnvText = (file: string): string => `${file} has changed, but dev reads it only at its start.`
+export const RESTART = 'Restart dev to load the new values.'
+
+export async function readDevProblems(dev: DevTools, now: number): Promise<ApiResponses['dev-problems']> {
+  const files = dev.files()
+  const ofEnv = (dev.changedEnvFiles?.() ?? []).map(
+    (file): RootCause => ({ mood: 'warning', text: changedEnvText(file), details: [], next: { advice: RESTART } }),
+  )
+  // The fix may be in the env file already.
+  const afterRestart = (line: RootCause): RootCause =>
+    ofEnv.length > 0 && line.mood === 'bad' ? { ...line, next: { advice: 'Restart dev first.' } } : line
+  const ofLoads = files.flatMap((file) => loadProblem(file, now) ?? []).map(afterRestart)
+  const ofRuns = files.flatMap(slowRunLines)
+
+  const warning = [
+    files.some(({ loading }) => loading) && 'Your code is loading …',
+    ofEnv.length > 0 && 'Restart dev to load your env file',
+    ofRuns.length > 0 && 'A handler is slow, or hangs',
+  ].find((text) => text !== false)
+  const causes = [...ofEnv, ...ofLoads, ...crashLines(await dev.crashes()), ...files.flatMap(idleEndLines), ...ofRuns]
+  return { causes, ...omitUndefined({ warning }) }
+}
+
+/** Waits for code that is loading as usual. Then returns the files whose code has not loaded. */
+export async function findUnloaded(dev: DevTools, clock: Clock): Promise<readonly DevFile[]> {
+  const isUsual = (file: DevFile): boolean =>
+    file.loading?.firstError === undefined && loadProblem(file, clock.now())?.mood === 'warning'
+  while (dev.files().some(isUsual)) await clock.sleep(POLL_MS)
+  return dev.files().filter((file) => loadProblem(file, clock.now()) !== undefined)
+}
+
+/** Throws `INVALID_USE` while code does not load, because `verify` would report the events that wait for it as lost. */
+export async function requireLoadedCode(dev: DevTools, clock: Clock): Promise<void> {
+  const texts = (await findUnloaded(dev, clock)).map((file) => loadProblem(file, clock.now())?.text)
+  if (texts.length > 0) throw new OutboxError('INVALID_USE', `${WAITS_FOR_CODE} ${texts.join(' ')}`)
+}
 
 /** Says why a consumer takes no events. Returns undefined if its code has loaded. */
 export function loadProblem({ file, error, loading }: DevFile, now: number): RootCause | undefined {
@@ -30,14 +75,30 @@ export function loadProblem({ file, error, loading }: DevFile, now: number): Roo
 }
 
 /** Reports a process that has ended between invocations. Its file still takes events, in a new process. */
-export function idleEndLines({ file, idleEnd }: DevFile): readonly RootCause[] {
+function idleEndLines({ file, idleEnd }: DevFile): readonly RootCause[] {
   if (idleEnd === undefined) return []
   const next = { advice: 'Look for work that nothing awaits. Fix the file, and save it.' }
   return [{ mood: 'bad', text: `${file} has crashed while no handler was running. ${idleEnd}`, details: [], next }]
 }
 
+/** One line for each handler, with the output of its oldest slow run. */
+function slowRunLines({ file, slowRuns = [] }: DevFile): readonly RootCause[] {
+  const oldestFirst = slowRuns.toSorted((a, b) => a.since - b.since)
+  return Array.from(
+    Map.groupBy(oldestFirst, ({ handler }) => handler ?? file),
+    ([name, own]): RootCause => ({
+      mood: 'warning',
+      text: `${name} has been running for more than ${SLOW_RUN_SECONDS} seconds, on ${pluralize(own.length, 'event')}`,
+      run: { id: own[0]?.id ?? '', output: own[0]?.output ?? '' },
+      ...earliest(own),
+      details: [],
+      next: { advice: 'If it hangs, save a fix. It then runs again.' },
+    }),
+  )
+}
+
 /** The banner's lines for crashes: one for each handler, and one for those that interrupted no handler. */
-export function crashLines(crashes: readonly Crash[]): readonly RootCause[] {
+function crashLines(crashes: readonly Crash[]): readonly RootCause[] {
   return Array.from(
     Map.groupBy(crashes, ({ row }) => row?.name),
     ([name, own]): RootCause => {

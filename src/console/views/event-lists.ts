@@ -6,7 +6,7 @@ import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { describeInChain } from '../../ops/find/chain.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { withLabels } from '../../ops/find/event-labels.ts'
-import { type EventRef, type FoundEvent, findRow, readEventById } from '../../ops/find/find-event.ts'
+import { type EventRef, type FoundEvent, findRow, isTooLong, readEventById } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { failedBeforeTurn } from '../../ops/format-limits.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
@@ -21,7 +21,7 @@ import type { ApiResponses, DevTools, EventLine, EventList } from './api.ts'
 import { isFailed, worstOf } from './describe-state.ts'
 import { nameOf } from './event-name.ts'
 import { countKinds } from './fold.ts'
-import { lineOf, localLines, readLocalTables, withLocalLabels } from './local-events.ts'
+import { isEventRow, lineOf, localLines, readLocalTables, withLocalLabels } from './local-events.ts'
 import { timelineEventOf } from './timeline-event.ts'
 
 const MAX_LINES = 200
@@ -106,14 +106,15 @@ async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | 
 
 /**
  * Returns the latest event of type `wanted`. If `wanted` is empty, returns the latest event written by the app rather
- * than by a handler.
+ * than by a handler. A canceled or forgotten event has no data, so an earlier one is preferred.
  */
 export async function readLastEvent(system: CheckedSystem, wanted: string): Promise<ApiResponses['last-event']> {
   const { rows, ledgerRows } = await readLocalTables(system)
   const effects = new Set(ledgerRows.flatMap(({ wrote = [] }) => wrote.map(({ id }) => id)))
-  const [last] = rows.filter((row) => (wanted === '' ? !effects.has(row.id) : row.type === wanted)).sort(newestFirst)
+  const all = rows.filter((row) => (wanted === '' ? !effects.has(row.id) : row.type === wanted)).sort(newestFirst)
+  const last = all.find(({ state, forgotten }) => state !== 'canceled' && forgotten === undefined) ?? all[0]
   const event = last && (await eventIn(system, last))
-  if (event === undefined) return {}
+  if (event === undefined) return omitUndefined({ type: last?.type, source: last?.source, group: last?.group })
 
   const { type, source, group = last?.group, data } = event
   return { type, source, data, ...omitUndefined({ group }) }
@@ -176,7 +177,7 @@ function readingsOf(text: string, known: readonly PartialEventNames[]): readonly
     ...words
       .slice(1, SOURCE_WORDS + 1)
       .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
-  ]
+  ].filter(({ source, key }) => !isTooLong(source, key))
 }
 
 async function findByName(
@@ -212,7 +213,7 @@ async function readReferenced(system: CheckedSystem, ref: EventRef): Promise<Fou
     return event.ledgerEntries.length > 0 ? event : undefined
   }
   const row = await findRow(system, ref, {}).catch(ignoreWrongName)
-  return row && { ...(await readEventById(system, row.summary.id)), row }
+  return row && isEventRow(row.summary) ? { ...(await readEventById(system, row.summary.id)), row } : undefined
 }
 
 /** Gives an event the state that its timeline shows. */

@@ -5,7 +5,7 @@ import { runningVersionOf } from '../../handler/define/manifest.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
-import { makeDue } from '../../ledger/operations/change-ledger-entry.ts'
+import { endLease, makeDue } from '../../ledger/operations/change-ledger-entry.ts'
 import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { type HandlerState, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { withPages } from '../map/with-pages.ts'
@@ -13,7 +13,7 @@ import { scanLedger } from '../store/open-lists.ts'
 
 /* What `dev` reads from its local ledgers, and writes to them. */
 
-export { type LedgerTable, readPauseEnds }
+export { endLease, type LedgerTable, readPauseEnds }
 
 /** Reads an event's ledger rows, one for each handler that has started it. */
 export async function readHandlerStates(ledger: LedgerTable, id: string): Promise<readonly HandlerState[]> {

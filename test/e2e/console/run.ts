@@ -38,12 +38,14 @@ import {
 } from './one-verdict.ts'
 import { repairPurge } from './purged-queue.ts'
 import { foldRepeats } from './repeats.ts'
+import { changeEnvFile, fixCrash, fixHang, verifyBrokenCode } from './saved-fixes.ts'
 import { failAgain } from './second-failure.ts'
 import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
 import { followOneOrder } from './three-services.ts'
 import { redriveDeployedPause, redrivePaused, showHeldGroup, showSeveralErrors } from './true-counts.ts'
 import { discardAfterOtherTab, discardHolder, listAtOnce } from './true-dialogs.ts'
+import { followAtOnce, readLongDialog, sendWhatIsShown, showCancellations } from './true-form.ts'
 import {
   findExactName,
   listNames,
@@ -101,6 +103,14 @@ const SCENES = [
   crashProcess,
   fixStartUp,
   explainExits,
+  fixCrash,
+  fixHang,
+  changeEnvFile,
+  verifyBrokenCode,
+  sendWhatIsShown,
+  followAtOnce,
+  showCancellations,
+  readLongDialog,
   findPartOfName,
   resumeByCommand,
   retryWhilePaused,

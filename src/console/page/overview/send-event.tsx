@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { CommitResult } from '../../../transaction/commit.ts'
+import type { PartialEventNames } from '../../../ops/stored-messages/dead-item.ts'
+import type { CommitResult, EnqueuedEvent } from '../../../transaction/commit.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import { fetchApi, postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
@@ -8,6 +9,15 @@ import { ActionButton, eventAddress, ignoreHeldEnter } from '../parts.tsx'
 import { type Draft, draftOf, typedFields } from './draft.ts'
 
 const FIELDS = ['type', 'source', 'key', 'group'] as const
+const JUST_FILLED = 'Not sent yet, because the form has just been filled for this type. Check it, and send again.'
+
+/** What the form was last prefilled with. `kept` has the fields that the user had edited. */
+type Origin = {
+  readonly draft: Draft
+  readonly isFound: boolean | undefined
+  readonly hasData: boolean
+  readonly kept: readonly string[]
+}
 
 /**
  * The form for sending a test event. `types` lists the event types that handlers subscribe to.
@@ -17,11 +27,11 @@ const FIELDS = ['type', 'source', 'key', 'group'] as const
  */
 export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const form = useRef<HTMLFormElement>(null)
-  const sent = useSignal<CommitResult['events'][number] | undefined>(undefined)
+  const sent = useSignal<(EnqueuedEvent & PartialEventNames) | undefined>(undefined)
   const isUsed = useSignal(false)
-  const origin = useSignal<
-    { readonly draft: Draft; readonly isFound: boolean | undefined; readonly kept: readonly string[] } | undefined
-  >(undefined)
+  const origin = useSignal<Origin | undefined>(undefined)
+  /** The prefill that is under way. It resolves to whether it has changed a field. */
+  const prefilling = useRef<Promise<boolean> | undefined>(undefined)
   const lastSent = useRef<(Draft & { readonly key: string }) | undefined>(undefined)
   const latest = useApi('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
 
@@ -36,57 +46,74 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   /**
    * Prefills the form from an earlier event, but keeps the fields that the user has edited. An edited field is
    * overwritten anyway if it still has the value in `replaces`, which is usually the event that was just sent.
+   * Returns whether it has changed a field.
    */
-  const fill = (type: string, earlier: ApiResponses['last-event'], replaces?: Draft): void => {
+  const fill = (type: string, earlier: ApiResponses['last-event'], replaces?: Draft): boolean => {
     const now = current()
     const draft = draftOf(type, earlier, now.source || undefined)
     const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat())
 
-    for (const name of ['type', 'source', 'group', 'data'] as const)
-      if (!typed.includes(name) && now[name] !== draft[name]) field(name).value = draft[name]
-    origin.value = { draft, isFound: earlier.type !== undefined, kept: typed }
+    const changed = (['source', 'group', 'data'] as const).filter(
+      (name) => !typed.includes(name) && now[name] !== draft[name],
+    )
+    for (const name of changed) field(name).value = draft[name]
+    origin.value = { draft, isFound: earlier.type !== undefined, hasData: 'data' in earlier, kept: typed }
+    return changed.length > 0
   }
 
   const first = latest && (latest.type ?? types[0] ?? '')
   useEffect(() => {
-    if (!isUsed.value && latest !== undefined) fill(first ?? '', latest)
+    if (isUsed.value || latest === undefined) return
+    field('type').value = first ?? ''
+    fill(first ?? '', latest)
   }, [JSON.stringify(latest), first])
 
   const use = (): void => {
     isUsed.value = true
   }
 
-  const choose = async (type: string, replaces?: Draft): Promise<void> => {
+  const choose = (type: string, replaces?: Draft): Promise<unknown> => {
     use()
-    const earlier = type === '' ? {} : await fetchApi('last-event', { type })
-    // The user may have chosen another type in the meantime.
-    if (field('type').value === type) fill(type, earlier, replaces)
+    const prefill = async (): Promise<boolean> => {
+      try {
+        const earlier = type.trim() === '' ? {} : await fetchApi('last-event', { type: type.trim() })
+        // The user may have chosen another type in the meantime.
+        return prefilling.current === own && fill(type, earlier, replaces)
+      } finally {
+        if (prefilling.current === own) prefilling.current = undefined
+      }
+    }
+
+    const own: Promise<boolean> = Promise.resolve().then(prefill)
+    prefilling.current = own
+    return own
   }
 
-  const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<void> => {
+  const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<unknown> => {
     field('type').value = type
     // Clear the event key if it was just used. With the same key, the next event would be dropped as a duplicate.
     if (field('key').value === lastSent.current?.key) field('key').value = ''
     return choose(type, replaces)
   }
 
-  const leaveType = (): void => {
-    if (field('type').value !== origin.value?.draft.type) choose(field('type').value).catch(() => {})
-  }
+  // Not on `change`, because the click or the Enter key that sends the form causes that event too.
+  const editType = (): void => void choose(field('type').value).catch(() => {})
 
   const send = async (): Promise<void> => {
     use()
     sent.value = undefined
+    for (const name of FIELDS) field(name).value = field(name).value.trim()
     if (form.current?.reportValidity() !== true) return
 
     const draft = { ...current(), key: field('key').value }
-    const named = FIELDS.map((name) => [name, field(name).value]).filter(([, value]) => value !== '')
-    const { events } = await postAction<CommitResult>('send', {
-      ...Object.fromEntries(named),
-      data: parseData(draft.data.trim() || '{}'),
-    })
+    if (await prefilling.current) throw new Error(JUST_FILLED)
 
-    sent.value = events[0]
+    const names: PartialEventNames = Object.fromEntries(
+      FIELDS.map((name) => [name, draft[name]]).filter(([, value]) => value !== ''),
+    )
+    const { events } = await postAction<CommitResult>('send', { ...names, data: parseData(draft.data.trim() || '{}') })
+
+    sent.value = events[0] && { ...names, ...events[0] }
     lastSent.current = draft
     if (origin.value?.isFound === false) origin.value = { ...origin.value, isFound: undefined }
   }
@@ -107,7 +134,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
       </TruncatedList>
       <form ref={form} class="send" onFocusIn={use} onKeyDown={ignoreHeldEnter}>
         <label>
-          type <input name="type" required list="types" onChange={leaveType} />
+          type <input name="type" required list="types" onInput={editType} />
         </label>
         {FIELDS.slice(1).map((name) => (
           <label key={name}>
@@ -125,7 +152,8 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
         </label>
         <div class="whole note" aria-live={isUsed.value ? 'polite' : 'off'}>
           {origin.value?.isFound === false && 'No event of this type has been sent yet.'}
-          {origin.value?.isFound && `Filled from the last ${origin.value.draft.type}.`}
+          {origin.value?.isFound && `Filled from the last ${origin.value.draft.type.trim()}.`}
+          {origin.value?.isFound && !origin.value.hasData && ' Its data is no longer stored.'}
           {origin.value?.isFound && origin.value.kept.length > 0 && (
             <>
               {` Your own ${origin.value.kept.join(' and ')} stayed. `}
@@ -141,7 +169,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
             {sent.value && (
               <>
                 {sent.value.inserted ? 'Sent.' : 'Not sent: an event with this key exists.'}{' '}
-                <a href={eventAddress(sent.value.id ?? '')}>Follow it</a>
+                <a href={eventAddress(sent.value.id ?? '', sent.value)}>Follow it</a>
               </>
             )}
           </output>
@@ -153,14 +181,19 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
 
 /**
  * Parses the payload as JSON. An integer that is too large for a JavaScript number becomes a string, so that it is not
- * rounded. A handler receives such an integer as a string too.
+ * rounded. A handler receives such an integer as a string too. Throws for a number that would become `null` or 0.
  */
 function parseData(text: string): unknown {
-  const exact = (_: string, value: unknown, { source = '' } = {}): unknown =>
-    /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? source : value
+  const exact = (_: string, value: unknown, { source = '' } = {}): unknown => {
+    if (/^-?\d+$/.test(source)) return Number.isSafeInteger(value) ? value : source
+    if (typeof value === 'number' && (!Number.isFinite(value) || (value === 0 && /^[^e]*[1-9]/i.test(source))))
+      throw new RangeError(`The number ${source} is out of range for JavaScript. Put it in quotes.`)
+    return value
+  }
+
   try {
     return JSON.parse(text, exact)
   } catch (error) {
-    throw new Error(`The data is not JSON. ${(error as Error).message}`)
+    throw error instanceof SyntaxError ? new Error(`The data is not JSON. ${error.message}`) : error
   }
 }

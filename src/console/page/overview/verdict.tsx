@@ -5,8 +5,9 @@ import { totalsOf } from '../../../ops/status/totals.ts'
 import { mergeAlike } from '../../../ops/unchecked.ts'
 import type { ApiResponses } from '../../views/api.ts'
 import type { RootCause, Screen } from '../../views/banner-line.ts'
+import { foldLines } from '../../views/fold.ts'
 import { useApi } from '../api-client.ts'
-import { Collapsible, TruncatedList } from '../collapsible.tsx'
+import { Collapsible, Lines, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
 import { Command, ErrorAlert, eventAddress, LogCommand, Notes, Sentence, Time, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
@@ -37,7 +38,7 @@ export function Verdict(page: VerdictProps) {
   const { status, error } = useContext(StatusContext)
   const { isDev } = useAbout()
   const asked = useApi('dev-problems', { every: isDev ? 400 : undefined })
-  const local = isDev ? asked.data.value : { causes: [], isLoading: false }
+  const local = isDev ? asked.data.value : { causes: [] }
   if (status === undefined || local === undefined || error !== undefined)
     return (
       <section class={error === undefined ? 'verdict' : 'verdict bad'}>
@@ -49,7 +50,7 @@ export function Verdict(page: VerdictProps) {
   const { notes, at } = status
   const causes = [...local.causes, ...status.causes]
   const unchecked = mergeAlike(status.unchecked ?? [])
-  const [mood, headline] = judge({ ...status, causes }, local.isLoading, page)
+  const [mood, headline] = judge({ ...status, causes }, local.warning, page)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -75,8 +76,8 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
 
   return (
     <ol class="causes">
-      {causes.map(({ mood, text, failure, since, details, next, shell }) => (
-        <li key={JSON.stringify([next, failure?.example])} class={mood}>
+      {causes.map(({ mood, text, failure, since, details, next, shell, run }) => (
+        <li key={JSON.stringify([next, failure?.example ?? run?.id])} class={mood}>
           <div>
             <Sentence text={text} />
             {failure?.hasOthers && ', with different errors, such as'}{' '}
@@ -85,6 +86,7 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
                 {failure.text}
               </a>
             )}{' '}
+            {run && <a href={eventAddress(run.id)}>Show the event</a>}{' '}
             {since !== undefined && (
               <small>
                 began <Time at={since} />
@@ -95,6 +97,7 @@ function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
                 <Notes notes={details} />
               </Collapsible>
             )}
+            {run?.output && <Lines lines={foldLines(run.output)} />}
           </div>
           <div class="step">
             {shell !== undefined && <LogCommand line={shell} />}
@@ -115,7 +118,7 @@ function Remarks({ notes, summary }: { readonly notes: readonly string[]; readon
 
 function judge(
   status: ApiResponses['status'],
-  isLoading: boolean,
+  devWarning: string | undefined,
   { findings, hasUnreadParts }: VerdictProps,
 ): readonly [mood: string, headline: string] {
   const { concerns, causes, unchecked = [] } = status
@@ -123,7 +126,7 @@ function judge(
   const lasting = Number.isFinite(first) ? `, for ${formatDuration(now.value - first)}` : ''
   if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
 
-  if (isLoading) return ['warning', 'Your code is loading …']
+  if (devWarning !== undefined) return ['warning', devWarning]
 
   const problems = findings?.findings?.filter(({ advice, note }) => !advice && !note) ?? []
   const inDeployment = `The deployment has ${pluralize(problems.length, 'problem')}, listed below`

@@ -51,7 +51,7 @@ function EventOf() {
     every: isDev ? 1000 : undefined,
   })
 
-  const showData = (): void => {
+  const showData = async (): Promise<void> => {
     isShown.value = true
   }
 
@@ -120,11 +120,7 @@ function EventOf() {
                 {error.value === undefined ? 'Loading …' : 'The data could not be read. Click Refresh.'}
               </p>
             )}
-            {!isShown.value && (
-              <button type="button" onClick={showData}>
-                Show the data
-              </button>
-            )}
+            {!isShown.value && <ActionButton run={showData}>Show the data</ActionButton>}
             {!isDev && event.row === undefined && <Command args={commandLine('show', [event.id], { scan: true })} />}
           </section>
         </div>

@@ -9,10 +9,10 @@ export function TimersScreen() {
   const { data, error } = useApi('timers', { every: isDev ? 1500 : 30_000 })
   const { route } = useLocation()
 
-  const sendNow = async (id: string): Promise<void> => {
+  const sendNow = async ({ id, ...names }: EventLine): Promise<void> => {
     await postAction('send-now', { id })
     // Leave the list, because the next row moves up, and a second click would send that event too.
-    route(eventAddress(id))
+    route(eventAddress(id, names))
   }
 
   return (
@@ -38,7 +38,7 @@ export function TimersScreen() {
               </>
             ),
             ...(isDev && {
-              Action: ({ id }: EventLine) => <ActionButton run={() => sendNow(id)}>Send now</ActionButton>,
+              Action: (line: EventLine) => <ActionButton run={() => sendNow(line)}>Send now</ActionButton>,
             }),
           }}
         />
