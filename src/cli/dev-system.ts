@@ -36,6 +36,7 @@ export async function connectToDev(port: string, io: Io): Promise<void> {
     for (const name of Object.keys(env)) if (name.startsWith('AWS_ENDPOINT_URL_')) Reflect.deleteProperty(env, name)
     Object.assign(env, variables)
   }
+  io.err(`Using the local system of \`dev\` on port ${port}, not an AWS account.\n`)
 }
 
 /** For `verify` on the system of `dev`. Throws a usage error that names the files whose code has not loaded. */

@@ -1,5 +1,5 @@
 /** What an operator can do to an event. */
-export type OperatorAction = 'redrive' | 'discard' | 'forget' | 'replay'
+export type OperatorAction = 'redrive' | 'set aside' | 'discard' | 'forget' | 'replay'
 
 /** An audit record of one operator action. It is stored on the outbox row or in the ledger. */
 export type HistoryEntry = {

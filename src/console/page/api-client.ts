@@ -58,11 +58,13 @@ type ApiOptions = {
   /** A tab that becomes visible polls at once, but no sooner than this many ms after its last poll. Default: 0. */
   readonly minGap?: number
   readonly query?: Query
+  /** Loads again when this changes, once no request is running. So slow responses are shown, and do not pile up. */
+  readonly version?: string
 }
 
 export function useApi<Name extends keyof ApiResponses>(
   name: Name,
-  { every, minGap = 0, query = {} }: ApiOptions = {},
+  { every, minGap = 0, query = {}, version }: ApiOptions = {},
 ): ApiState<ApiResponses[Name]> {
   const data = useSignal<ApiResponses[Name] | undefined>(undefined)
   const error = useSignal<string | undefined>(undefined)
@@ -73,13 +75,16 @@ export function useApi<Name extends keyof ApiResponses>(
   latest.current = path
 
   const loadedPath = useSignal<string | undefined>(undefined)
-  const requests = useRef({ sent: 0, shown: 0 }).current
+  const requests = useRef({ sent: 0, shown: 0, version }).current
+  const running = useSignal(0)
 
   const again = async (): Promise<void> => {
     const number = ++requests.sent
     // The outcome of a request is dropped if the query has changed, or if a newer request has overtaken it.
     const isOutdated = (): boolean => latest.current !== path || number < requests.shown
 
+    requests.version = version
+    running.value += 1
     try {
       const answer = (await request(path)) as ApiResponses[Name]
       if (isOutdated()) return
@@ -91,6 +96,8 @@ export function useApi<Name extends keyof ApiResponses>(
     } catch (reason) {
       if (isOutdated()) return
       error.value = (reason as Error).message
+    } finally {
+      running.value -= 1
     }
     requests.shown = number
   }
@@ -128,6 +135,11 @@ export function useApi<Name extends keyof ApiResponses>(
       document.removeEventListener('visibilitychange', look)
     }
   }, [path, every])
+
+  const isIdle = version !== undefined && running.value === 0
+  useEffect(() => {
+    if (running.peek() === 0 && requests.version !== version) void again()
+  }, [version, isIdle])
 
   return { data, error, isCurrent: loadedPath.value === path, again }
 }

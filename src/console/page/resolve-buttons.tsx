@@ -6,12 +6,13 @@ import type { NotedLetter, Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { Collapsible } from './collapsible.tsx'
 import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
+import { confirmSeen } from './confirm-seen.ts'
 import { ActionButton, Command, eventAddress, Notes, nameOf, Sentence, useAbout } from './parts.tsx'
 import { useAbsent } from './status.ts'
 
 /*
  * The buttons act on exactly what the page shows. So they select by id, and never by an error's text, which other errors
- * can contain. A confirmation takes only the ids that its dry run has found, so later dead letters stay.
+ * can contain. A confirmation takes only the events and rounds that its dry run has found.
  */
 
 type Action = 'redrive' | 'discard'
@@ -124,34 +125,21 @@ const WORDS = {
   discard: { button: 'Discard', done: 'discarded' },
 } as const
 
-const countDead = ({ counts = {} }: Pick<Resolved, 'counts'>): number =>
-  Object.values(counts).reduce((sum, { dead = 0 }) => sum + dead, 0)
+/** A dialog shows this many kinds of failure. */
+const MAX_FAILURES = 3
 
 function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
-  const { action, ids, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
-  const { asked, kept, outOfOrder, noted = [], moreNoted = 0 } = plan
+  const { action, planned, counts = {}, spared, warnings = [], notes = [], overtaken, queuedBehind } = plan
+  const { asked, failures, keptForOrder, earlier, outOfOrder, noted = [], moreNoted = 0 } = plan
   const words = WORDS[action]
-  const keepsOvertaken = overtaken > 0 && kept > 0 && !outOfOrder
   const letters = lettersText(planned, counts, plan.parked)
   const states = Object.entries(counts).flatMap(([handler, byState]) =>
     Object.entries(byState).map(([state, events]) => `${events} ${state} in ${handler}`),
   )
 
   const confirm = async (reason: string | undefined): Promise<void> => {
-    const [only, ...others] = Object.keys(counts)
-    const handler = select.handler ?? (others.length === 0 ? only : undefined)
-    const request = { ...plan.options, select: { ids, handler }, reason, outOfOrder }
-    const changed = new Error(
-      `Nothing was ${words.done}, because these events have changed since this dialog opened. Close it, and look again.`,
-    )
-
-    // An id also selects an event that someone has redriven meanwhile, and that may still succeed.
-    if (countDead(await postAction<Resolved>(action, { ...request, dryRun: true })) < countDead(plan)) throw changed
-
-    const { done } = await postAction<Resolved>(action, request)
-    if (done === 0) throw changed
-    if (done < planned)
-      throw new Error(`Only ${done} of ${letters} could be ${words.done}. Close this, and look again.`)
+    const request = { ...plan.options, select: { ...select, ids: asked }, reason, outOfOrder }
+    await confirmSeen(action, request, plan, words.done)
     close()
   }
 
@@ -167,6 +155,14 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
       close={close}
     >
       <p>{states.join(', ')}</p>
+      {failures.slice(0, MAX_FAILURES).map((failure) => (
+        <p key={failure} class="note">
+          Last error: {failure}
+        </p>
+      ))}
+      {failures.length > MAX_FAILURES && (
+        <p class="note">And {pluralize(failures.length - MAX_FAILURES, 'other error')}.</p>
+      )}
       {spared.length > 0 && (
         <p>
           Left alone: {pluralize(spared.length, 'redriven event')}, which may still succeed.{' '}
@@ -194,13 +190,20 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
       {queuedBehind > 0 && (
         <p class="failure">An event of the same group waits in the queue. If it waits for this one, neither runs.</p>
       )}
-      {keepsOvertaken && (
+      {keptForOrder > 0 && (
         <p class="failure">
-          Left alone: {pluralize(kept, 'event')}, because later events of the same group may have been handled.{' '}
+          Left alone: {pluralize(keptForOrder, 'event')}, because{' '}
+          {earlier.length > 0
+            ? `${pluralize(earlier.length, 'earlier dead letter')} of the same group must run first.`
+            : 'later events of the same group may have been handled.'}{' '}
+          {earlier.length > 0 && (
+            <ActionButton run={() => dryRun(action, [...asked, ...earlier])}>Include the earlier ones</ActionButton>
+          )}{' '}
           <ActionButton run={() => dryRun(action, asked, { outOfOrder: true })}>Include, out of order</ActionButton>
         </p>
       )}
-      {overtaken > 0 && !keepsOvertaken && (
+      {outOfOrder && <p class="failure">These events may not run in the order of their group.</p>}
+      {overtaken > 0 && keptForOrder === 0 && (
         <p class="failure">Later events of the same group may have been handled. Then this overwrites a newer state.</p>
       )}
     </ConfirmDialog>

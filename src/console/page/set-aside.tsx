@@ -3,6 +3,7 @@ import { lettersText } from '../../ops/format.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
+import { confirmSeen } from './confirm-seen.ts'
 import { ActionButton, Command, useAbout } from './parts.tsx'
 
 type SetAsideProps = {
@@ -22,15 +23,14 @@ export function SetAside({ handler, again }: SetAsideProps) {
     void again()
   }
 
-  const confirm = async (): Promise<void> => {
-    const { done } = await postAction<Resolved>('redrive', request)
-    if (done === 0)
-      throw new Error('Nothing was set aside, because these events have changed. Close this, and look again.')
-    close()
-  }
-
   const dryRun = async (): Promise<void> => {
-    const { planned, counts, parked } = await postAction<Resolved>('redrive', { ...request, dryRun: true })
+    const plan = await postAction<Resolved>('redrive', { ...request, dryRun: true })
+    const { planned, counts, parked } = plan
+    const confirm = async (reason: string | undefined): Promise<void> => {
+      await confirmSeen('redrive', { ...request, reason }, plan, 'set aside')
+      close()
+    }
+
     openDialog.value = (
       <ConfirmDialog
         question={planned === 0 ? 'Nothing would be set aside' : `Set ${lettersText(planned, counts, parked)} aside?`}

@@ -91,9 +91,16 @@ export type DevTools = {
   readonly crashes: () => Promise<readonly Crash[]>
 }
 
-/** The result of a redrive or discard. `ids` are the events that it took, or would take in a dry run. */
+/** The result of a redrive or discard. */
 export type Resolved = RedriveSummary & {
-  readonly ids: readonly string[]
+  /** Stands for its events and their rounds. A request with the `seen` of its dry run does nothing if they have changed. */
+  readonly seen: string
+  /** The errors of the dead letters that it takes, one of each kind. */
+  readonly failures: readonly string[]
+  /** How many events it keeps that `outOfOrder` would send. */
+  readonly keptForOrder: number
+  /** The ids of the dead letters that are not selected, and must run before some of those. */
+  readonly earlier: readonly string[]
   readonly overtaken: number
   /** How many parked events it takes. */
   readonly parked: number

@@ -1,3 +1,5 @@
+import { shellQuote } from '../../base/words.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { OrderVerdict } from '../stored-messages/overtaken.ts'
 import type { Resolution } from '../stored-messages/resolve-letters.ts'
 
@@ -13,6 +15,19 @@ export const BEHIND_KEPT: Resolution = { outcome: 'kept', note: 'an earlier even
 export function keptForBypass(handler: string): Resolution {
   const note = `its group was not held for ${handler}, which has run a later event: --out-of-order sends it anyway`
   return { outcome: 'kept', note }
+}
+
+/** For an event that would run before `earlier`, the dead letters that the redrive does not send. */
+export function keepIfBehind(earlier: readonly DeadItem[]): (Resolution & { earlier: typeof earlier }) | undefined {
+  const [first] = earlier
+  if (first === undefined) return undefined
+  const note = `it would run before ${shellQuote(first.id)}, an earlier dead letter of its group: --out-of-order sends it anyway. To keep the order, redrive both, as --group does`
+  return { outcome: 'kept', note, earlier }
+}
+
+/** If `outOfOrder` would send an event that has this note, returns the note without its advice about flags. */
+export function orderReasonIn(note: string): string | undefined {
+  return /^(.*): --out-of-order sends /s.exec(note)?.[1]
 }
 
 /**

@@ -1,11 +1,13 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { leaveHold } from '../../ledger/operations/change-ledger-entry.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { resumeHolds, stalledHolds } from '../holds/resume-holds.ts'
-import type { RowSummary } from '../row-summary.ts'
+import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { isSelected } from '../selection.ts'
 import { setDeadRowAside } from '../store/dynamo-row-changes.ts'
-import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
+import { type DeadLetter, readStoredLetters, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type ActionRun, CHANGED, CONCURRENCY, LEFT, type LetterResult, PLANNED } from './letter-run.ts'
+import { wasSeen } from './seen-letters.ts'
 
 /*
  * What does `redrive --set-aside` do with a selected event? It runs no dead letter, so the copies stay in the DLQ, and
@@ -25,15 +27,15 @@ const STILL_DEPLOYED: LetterResult = {
 }
 
 /** Sets consumers' dead letters aside, and resumes their groups. A second run resumes those that the first has missed. */
-export async function setLettersAside(run: ActionRun): Promise<void> {
-  const { system, select, dryRun, signal, resumption, warnings, report } = run
+export async function setLettersAside(run: ActionRun, act: HistoryEntry): Promise<void> {
+  const { system, select, dryRun, signal, resumption, warnings, report, seen } = run
   const { letters } = await readStoredLetters(system, { ...run, ids: select.ids })
   const chosen = await chooseAbsent(run, letters)
 
   for (const { item } of letters.filter((letter) => !chosen.has(letter)))
     report([item], isSelected(select, item) && item.state !== 'parked' ? STILL_DEPLOYED : LEFT)
   if (dryRun) {
-    for (const { item } of chosen) report([item], PLANNED)
+    for (const { item, round } of chosen) report([item], { ...PLANNED, round })
     return
   }
 
@@ -44,8 +46,10 @@ export async function setLettersAside(run: ActionRun): Promise<void> {
   const setAside = async (letter: DeadLetter): Promise<void> => {
     if (signal?.aborted) return
     resumption.add([letter])
-    if (letter.hold !== undefined) await leaveHold(letter.ledger, letter, SET_ASIDE_REASON)
-    report([letter.item], DONE)
+    const mayLeave = (found: LedgerEntry): boolean => wasSeen(seen, storedLetter(system, found))
+    const hasLeft =
+      letter.hold === undefined || (await leaveHold(letter.ledger, letter, SET_ASIDE_REASON, { act, mayLeave }))
+    report([letter.item], hasLeft ? DONE : CHANGED)
   }
   await forEachConcurrently(parked, CONCURRENCY, setAside)
   await forEachConcurrently(others, CONCURRENCY, setAside)
@@ -56,7 +60,7 @@ export async function setLettersAside(run: ActionRun): Promise<void> {
 
 /** Rule 1. */
 async function chooseAbsent(
-  { select, absence }: ActionRun,
+  { select, absence, seen }: ActionRun,
   letters: readonly DeadLetter[],
 ): Promise<ReadonlySet<DeadLetter>> {
   const absent: DeadLetter[] = []
@@ -64,16 +68,21 @@ async function chooseAbsent(
 
   const placeOf = ({ tag, name, hold }: DeadLetter): string => (hold === undefined ? tag : `${name} ${hold}`)
   const places = new Set(absent.filter(({ item }) => isSelected(select, item)).map(placeOf))
+  for (const letter of absent) if (!wasSeen(seen, letter)) places.delete(placeOf(letter))
   return new Set(absent.filter((letter) => places.has(placeOf(letter))))
 }
 
 /** Sets a selected dead row aside. Only that of a worker can have an absent handler. */
-export async function setRowAside({ system, absence, dryRun }: ActionRun, row: RowSummary): Promise<LetterResult> {
+export async function setRowAside(
+  { system, absence, dryRun }: ActionRun,
+  row: RowSummary,
+  act: HistoryEntry,
+): Promise<LetterResult> {
   if (row.origin === undefined) return { outcome: 'kept', note: 'it has reached no handler, and holds no group' }
 
   const { absent, deployed, next } = await absence.ofRow(row)
   if (next === undefined) return { outcome: 'kept', note: 'the handlers of its worker are unknown: add --ledger-table' }
   if (absent.length === 0 || deployed.length > 0) return STILL_DEPLOYED
   if (dryRun) return PLANNED
-  return (await setDeadRowAside(system, row)) === 'written' ? DONE : CHANGED
+  return (await setDeadRowAside(system, row, act)) === 'written' ? DONE : CHANGED
 }

@@ -118,9 +118,10 @@ function takeKnown(
   return run.pending.takeUpTo(copy.letter)
 }
 
-function takeNew({ run, taken }: Visit, copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] {
+function takeNew({ run, action, taken }: Visit, copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] {
   const [chosen] = chosenItems(run, copy)
   if (chosen === undefined || hasReturned) {
+    if (!hasReturned) action.onLeftOut?.(copy.letter)
     run.report(copy.items, run.judge(copy.letter) === 'spared' ? SPARED : LEFT)
     return []
   }

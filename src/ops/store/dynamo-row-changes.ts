@@ -10,12 +10,12 @@ import {
   type OperatorChange,
   type Return,
   TO_FORGET_KEY,
-  TO_SET_ASIDE,
   toDiscard,
   toForget,
   toProgress,
   toRedrive,
   toReturned,
+  toSetAside,
 } from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -59,8 +59,8 @@ export function skipHandlers(system: CheckedSystem, row: RowSummary, handlers: r
   return changeRow(system, row, toProgress({ accepted: handlers }))
 }
 
-export function setDeadRowAside(system: CheckedSystem, row: RowSummary): Promise<RowChange> {
-  return changeRow(system, row, TO_SET_ASIDE)
+export function setDeadRowAside(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
+  return changeRow(system, row, toSetAside(actOn(system, row, entry)))
 }
 
 export function discardDeadRow(

@@ -122,6 +122,7 @@ async function readQueue(
 
   const { hidden } = await walkDeadLetters(queue, visitBatch, {
     signal,
+    now: () => system.clock.now(),
     expected: (group) => hiddenCopiesOf(inventory, group).length,
     onlyExpected: isExact,
     // Events can become dead letters during the read. Listing them again is cheaper than searching the DLQ for them.

@@ -9,7 +9,7 @@ import { groupOf } from './read-copy.ts'
  * of a group while some are in flight. If a batch has only the first three of a group's five messages, the other two
  * are missed. To *search* the group, we make those three visible and receive again, and SQS returns all five.
  *
- *   1. Receive until SQS returns nothing new.
+ *   1. Receive until SQS returns nothing new, or only *late* messages, which have arrived since the read began.
  *   2. Search the groups in which the caller expects more messages.
  *   3. Unless SQS's count shows that all messages were received or are expected, search the other groups too.
  *   4. Estimate how many messages stayed `hidden`.
@@ -27,12 +27,16 @@ const EMPTY_REQUESTS_PER_PAGE = 1.6
 const MIN_EMPTY_REQUESTS = 16
 /** Searching ends if released messages fail to come back this often in a row. Another process probably takes them. */
 const MAX_EMPTY_GROUPS = 3
+/** Step 1 ends after this many batches in a row that have only late messages. One may lack older ones by chance. */
+const MAX_LATE_BATCHES = 2
 
 /** Called with each batch of newly received messages. Returns those that it has deleted from the queue. */
 type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
+  /** The clock that tells late messages. Without it, step 1 goes on for as long as messages keep arriving. */
+  readonly now?: () => number
   /** Returns how many messages of a group the caller expects in the DLQ, but has not received yet. */
   readonly expected?: (group: string) => number
   /** Called once before a long step 3, so that the caller can add the latest dead letters to `expected`. */
@@ -49,6 +53,9 @@ type Walk = {
   readonly inFlight: InFlightMessages
   /** How many different messages were received, including those that `visit` has deleted. */
   received: number
+  /** When step 1 began, and how many of the `received` messages were sent after that. */
+  readonly begun: number
+  late: number
   /** How many receives and releases were sent. */
   requests: number
   wastedRequests: number
@@ -77,14 +84,15 @@ type SearchPlan = {
 export async function walkDeadLetters(
   queue: DeadLetterQueue,
   visit: Visit,
-  { signal, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
+  { signal, now, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
   const inFlight = trackInFlightMessages()
-  const walk: Walk = { queue, visit, signal, inFlight, received: 0, requests: 0, wastedRequests: 0, emptyInARow: 0 }
+  const countAtStart = await countMessages(queue)
+  const counters = { received: 0, late: 0, requests: 0, wastedRequests: 0, emptyInARow: 0 }
+  const walk: Walk = { queue, visit, signal, inFlight, begun: now?.() ?? Number.POSITIVE_INFINITY, ...counters }
 
   try {
-    const countAtStart = await countMessages(queue)
-    const { cutOff } = await receiveUntilNothingNew(walk)
+    const { cutOff } = await receiveUntilNothingNew(walk, countAtStart)
     if (signal?.aborted) return { hidden: 0 }
 
     const plan: SearchPlan = {
@@ -106,18 +114,27 @@ export async function walkDeadLetters(
 /**
  * Step 1. During a long read, visibility timeouts expire and SQS returns the same messages again. So this also ends
  * once there are more repeats in a row than messages in flight.
+ *
+ * A full batch of late messages says nothing about older ones, unless SQS's count shows that those were all received.
  */
-async function receiveUntilNothingNew(walk: Walk): Promise<Pick<SearchPlan, 'cutOff'>> {
+async function receiveUntilNothingNew(
+  walk: Walk,
+  countAtStart = Number.POSITIVE_INFINITY,
+): Promise<Pick<SearchPlan, 'cutOff'>> {
   const cutOff = new Set<string>()
   let repeatsInARow = 0
+  let lateInARow = 0
 
-  while (repeatsInARow <= walk.inFlight.size() && !walk.signal?.aborted) {
+  while (repeatsInARow <= walk.inFlight.size() && lateInARow < MAX_LATE_BATCHES && !walk.signal?.aborted) {
     const { batch, repeats } = await receiveBatch(walk)
     if (batch.length === 0) break
 
     const tenth = batch[VISIBLE_PER_GROUP - 1]
     if (tenth !== undefined) cutOff.add(groupOf(tenth) ?? '')
     repeatsInARow = repeats === batch.length ? repeatsInARow + repeats : 0
+
+    const mayHaveOlder = tenth !== undefined && walk.received - walk.late < countAtStart
+    lateInARow = !mayHaveOlder && batch.every((message) => isLate(walk, message)) ? lateInARow + 1 : 0
   }
   return { cutOff }
 }
@@ -168,7 +185,7 @@ function estimateHidden(walk: Walk, plan: SearchPlan, countAtStart: number | und
   if (full.length === 0) {
     if (total === undefined) return 0
     // `total` is too high if SQS still counted messages that `visit` had just deleted.
-    return Math.max(0, Math.min(total, countAtStart ?? total) - walk.received)
+    return Math.max(0, Math.min(total, (countAtStart ?? total) + walk.late) - walk.received)
   }
 
   // Without a count, assume that each full group hides one message more than the caller expects.
@@ -218,6 +235,7 @@ async function receiveBatch(walk: Walk): Promise<{ readonly batch: readonly Mess
   const fresh = inFlight.add(batch)
   walk.requests += 1
   walk.received += fresh.length
+  walk.late += fresh.filter((message) => isLate(walk, message)).length
 
   if (fresh.length > 0) inFlight.remove(await visit(fresh))
   return { batch, repeats: batch.length - fresh.length }
@@ -241,6 +259,8 @@ function canSearch(walk: Walk, groups: readonly string[]): boolean {
   if (walk.signal?.aborted || walk.emptyInARow >= MAX_EMPTY_GROUPS) return false
   return !groups.some((group) => isFull(walk, group))
 }
+
+const isLate = ({ begun }: Walk, { Attributes }: Message): boolean => Number(Attributes?.SentTimestamp) > begun
 
 const isFull = ({ inFlight }: Walk, group: string): boolean => inFlight.handlesOf(group).length >= VISIBLE_PER_GROUP
 

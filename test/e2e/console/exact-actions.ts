@@ -190,6 +190,7 @@ export async function pasteCommand(page: Page, folder: string): Promise<void> {
   const { port } = new URL(shop.url)
   const paused = await paste(`npx dynamodb-outbox pause shop/ship --dev ${port} --yes`, folder)
   assert.equal(paused.code, 0, paused.said)
+  assert.ok(paused.said.includes(`Using the local system of \`dev\` on port ${port}`), paused.said)
 
   await open(page, 'Retries')
   const line = (await page.locator('.command code').textContent()) ?? ''

@@ -36,6 +36,7 @@ import {
   endRenamedRetry,
   moveHeldGroup,
 } from './one-verdict.ts'
+import { discardSeenRound, keepUp, redriveSplitGroup, setSeenRoundAside } from './order-and-rounds.ts'
 import { repairPurge } from './purged-queue.ts'
 import { foldRepeats } from './repeats.ts'
 import { changeEnvFile, fixCrash, fixHang, verifyBrokenCode } from './saved-fixes.ts'
@@ -136,6 +137,10 @@ const SCENES = [
   showHeldGroup,
   discardHolder,
   discardAfterOtherTab,
+  redriveSplitGroup,
+  discardSeenRound,
+  setSeenRoundAside,
+  keepUp,
   listAtOnce,
   repairAfterRollback,
   showTimerGroup,

@@ -63,7 +63,7 @@ export async function listAtOnce(page: Page): Promise<void> {
   // After a discard, the closed dialog and the changed status both reload the list.
   const hidden = await page.evaluate(`Promise.all(Array.from({ length: 4 }, async (_, n) => {
     const headers = { authorization: 'Bearer ' + localStorage.getItem('token') }
-    return (await (await fetch('/api/dead-letters?numbers=' + n, { headers })).json()).hidden
+    return (await (await fetch('/api/dead-letters?n=' + n, { headers })).json()).hidden
   }))`)
   assert.deepEqual(hidden, [0, 0, 0, 0])
 

@@ -357,7 +357,7 @@ describe('a held group is released', () => {
       expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3', 'pay 2'])
 
       shop.fix()
-      await redrive(shop.system, { ...ANN, select: { ids: [third] } })
+      await redrive(shop.system, { ...ANN, select: { ids: [third] }, outOfOrder: true })
       await shop.run()
       await shop.order([6], 'g')
       expect(await shop.listed()).toEqual(['2 dead'])

@@ -25,6 +25,7 @@ import {
 } from '../parts.tsx'
 import { ResumeAdvice } from '../pause-button.tsx'
 import { ResolveButtons } from '../resolve-buttons.tsx'
+import { SplitGroups } from '../split-groups.tsx'
 import { StatusContext, usePauses } from '../status.ts'
 
 /**
@@ -42,9 +43,9 @@ export function DeadLettersScreen() {
 function DeadLetters() {
   const { status } = useContext(StatusContext)
   const counts = status?.handlers.map(({ dead, parked, redriven, paused }) => [dead, parked, redriven, paused])
-  const numbers = [status?.dead.count, counts, status?.lastLetterAt].join()
+  const version = [status?.dead.count, counts, status?.lastLetterAt].join()
   const { after } = useLocation().query
-  const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
+  const { data, error, again } = useApi('dead-letters', { query: { after }, version })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}
 
   return (
@@ -55,6 +56,7 @@ function DeadLetters() {
       </div>
       <ErrorAlert text={error.value} />
       {(after ?? next) !== undefined && <p class="note">There are several pages. The numbers count this one.</p>}
+      <SplitGroups items={items ?? []} again={again} />
       <TruncatedList items={groups ?? []} noun="kinds of failure" most={6} isUrgent={() => true}>
         {(shown) =>
           shown.map((group) => (

@@ -184,7 +184,8 @@ describe('a worker that is rolled back after its new handler has thrown', () => 
     expect(await act({ ...SET_ASIDE, dryRun: true })).toMatchObject({ planned: 1 })
     expect(run.done).toEqual(['pay 1'])
 
-    expect(await act(SET_ASIDE)).toMatchObject({ done: 1, kept: 0 })
+    expect(await act({ ...SET_ASIDE, reason: 'rollback' })).toMatchObject({ done: 1, kept: 0 })
+    expect(JSON.stringify(world.rows.items())).toMatch(/set aside.*rollback/)
     expect(run.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
     expect(await listDeadLetters(world.system)).toMatchObject({ items: [{ sequence: expect.any(Number) }] })
 

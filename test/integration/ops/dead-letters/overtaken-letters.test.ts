@@ -69,7 +69,7 @@ describe('a dead letter that its handler has gone past', () => {
     expect((await shop.redrive(first)).outcomes).toEqual(['address 1 kept yes'])
     expect((await shop.redrive(first)).outcomes).toEqual(['address 1 planned'])
 
-    await redrive(shop.system, { ...ANN, select: { ids: [shop.id(2)] } })
+    await redrive(shop.system, { ...ANN, select: { ids: [shop.id(2)] }, outOfOrder: true })
     expect((await shop.redrive(first)).outcomes).toEqual(['address 1 kept yes'])
   })
 
@@ -81,7 +81,7 @@ describe('a dead letter that its handler has gone past', () => {
       const shop = openGroupedShop([ADDRESS], ['address 1', 'address 2'])
       await shop.play('moved', 'moved')
       shop.failing.clear()
-      await redrive(shop.system, { ...ANN, select: { ids: [shop.id(key)] } })
+      await redrive(shop.system, { ...ANN, select: { ids: [shop.id(key)] }, outOfOrder: true })
       expect((await shop.redrive()).outcomes).toContain(outcome)
       expect(shop.done.at(-1)).toBe('address 2')
     }
@@ -237,7 +237,7 @@ describe('a dead letter that holds nothing, before one that holds the group', ()
 
   it.each([true, false])('is kept once the hold is being released (by id: %s)', async (byId) => {
     const shop = await openMixed('address 1', 'address 2')
-    await redrive(shop.system, { ...ANN, select: { ids: [shop.id(3)] } })
+    await redrive(shop.system, { ...ANN, select: { ids: [shop.id(3)] }, outOfOrder: true })
     const { outcomes } = await shop.redrive(byId ? { select: { ids: [shop.id(1)] } } : {})
     expect(outcomes).toContain('address 1 kept yes')
     expect(shop.done).not.toContain('address 1')
@@ -250,7 +250,9 @@ describe('a dead letter that holds nothing, before one that holds the group', ()
     expect(result.notes).toBeUndefined()
     expect(shop.done).toEqual(runsOf(2))
 
-    await shop.redrive({ select: { ids: [shop.id(3)] } })
+    const select = { ids: [shop.id(3)] }
+    expect((await shop.redrive({ select })).outcomes).toEqual(['address 3 kept'])
+    await shop.redrive({ select, outOfOrder: true })
     expect(shop.done).toEqual(runsOf(2, 3, 4, 5, 6))
   })
 })

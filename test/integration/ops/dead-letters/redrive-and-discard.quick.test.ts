@@ -161,7 +161,7 @@ describe('`redrive`', () => {
   it('does not leave a dead letter marked as redriven if SQS rejects the message', async () => {
     const shop = openWiredShop({ handler: CONTINUE })
     const [, , sent] = await shop.order([1, 2, 3], 'g')
-    await redrive(shop.system, named(sent))
+    await redrive(shop.system, { ...named(sent), outOfOrder: true })
     shop.operator.once(asks('SendMessage'), entriesRefused)
     expect(await redrive(shop.system, { ...ALL, outOfOrder: true })).toMatchObject({ done: 0, kept: 3 })
     expect((await listDeadLetters(shop.system)).items.map(({ redriven }) => redriven)).toEqual([

@@ -43,7 +43,7 @@ describe("while a FIFO DLQ's message count is stale at 0,", () => {
     const shop = open()
     shop.deploy({ handler: CONTINUE })
     const ids = await shop.order(upTo(12), 'g')
-    expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) } })).toMatchObject({
+    expect(await redrive(shop.system, { ...ANN, select: { ids: ids.slice(-1) }, outOfOrder: true })).toMatchObject({
       done: 1,
       leftover: 1,
     })
@@ -55,7 +55,10 @@ it('redrive reports a DLQ message that it cannot delete, even if the stale SQS m
   await shop.order(upTo(10), 'g')
   shop.deadLetters.setCountLag(10 * MINUTE)
   const ids = await shop.order([11], 'g')
-  expect(await redrive(shop.system, { ...ANN, select: { ids } })).toMatchObject({ done: 1, leftover: 1 })
+  expect(await redrive(shop.system, { ...ANN, select: { ids }, outOfOrder: true })).toMatchObject({
+    done: 1,
+    leftover: 1,
+  })
 })
 
 it('listDeadLetters needs at most twice its usual number of requests to search a large DLQ for one missed message', async () => {
@@ -107,7 +110,7 @@ it('the rerun of a failed redrive reports the DLQ message that it cannot delete'
   const shop = openWiredShop({ handler: CONTINUE })
   shop.handle = ({ event }) => Promise.reject(new Error(event.key === '12' ? 'another cause' : 'refused'))
   await shop.order(upTo(12), 'g')
-  const options = { ...ANN, select: { failure: 'another cause' } }
+  const options = { ...ANN, select: { failure: 'another cause' }, outOfOrder: true }
   shop.operator.once(asks('TransactWrite', 'leftovers'), refused())
   await expect(redrive(shop.system, options)).rejects.toThrow()
   expect(await redrive(shop.system, options)).toMatchObject({ done: 1, leftover: 1, hidden: 0 })
