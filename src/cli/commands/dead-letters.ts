@@ -3,14 +3,12 @@ import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { pluralize, shellQuote } from '../../base/words.ts'
 import { commandLine } from '../../ops/command-line.ts'
-import { readCurrentNames } from '../../ops/dead-letters/current-names.ts'
 import { type DeadLetterOptions, type DeadLetters, listWithPages } from '../../ops/dead-letters/list-dead-letters.ts'
 import { BEFORE_DESTINATIONS } from '../../ops/failure-filter.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime } from '../../ops/format.ts'
 import { parkedCounts, totalParked } from '../../ops/holds/parked-counts.ts'
 import {
-  type CurrentNames,
   distinctReleases,
   NO_NAMES,
   needsRedrive,
@@ -24,6 +22,7 @@ import { stateNameInListing } from '../../ops/state-names.ts'
 import { unlistedLedgers } from '../../ops/store/open-lists.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
 import { checkSystem } from '../../ops/system.ts'
+import { type CurrentNames, readCurrentNames } from '../../ops/wiring/current-names.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'

@@ -1,9 +1,9 @@
 import { OutboxError } from '../../base/errors.ts'
-import { readCurrentNames } from '../../ops/dead-letters/current-names.ts'
 import { isAbsent } from '../../ops/holds/release-advice.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { type CheckedSystem, consumerPart, selectsHandler } from '../../ops/system.ts'
+import { readCurrentNames } from '../../ops/wiring/current-names.ts'
 import { loadProblem } from '../views/dev-problems.ts'
 import type { DevConsumer } from './dev-consumer.ts'
 

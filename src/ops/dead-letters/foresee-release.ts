@@ -9,7 +9,7 @@ import { pauseWarnings } from '../pause/paused-letters.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, consumerPart } from '../system.ts'
-import { readCurrentNames } from './current-names.ts'
+import { readCurrentNames } from '../wiring/current-names.ts'
 
 /** `counts` has the number of parked events in each released group. `handlers` are known to get such events. */
 type Release = { readonly counts: readonly number[]; readonly handlers: readonly string[] }

@@ -9,9 +9,9 @@ import { storedLetter } from '../stored-messages/stored-letters.ts'
 import { isDenied } from '../unchecked.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
 import { typesIn } from '../wiring/handler-names.ts'
+import { namesOfConsumer, newNamesOf } from '../wiring/name-history.ts'
 import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import type { ActionRun } from './letter-run.ts'
-import { namesOfConsumer, newNamesOf } from './name-history.ts'
 import { hasGot } from './other-names.ts'
 
 /** No index lists moved rows. This limit keeps the cost of their scan independent of the ledger's size. */

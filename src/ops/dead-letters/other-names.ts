@@ -16,13 +16,13 @@ import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
+import { formerNamesOf, type NameHistory, namesOfConsumer, namesOfWorker, newNamesOf } from '../wiring/name-history.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import { isReplayable } from '../wiring/replayable.ts'
 import { historyOf, subscribedHandlers } from '../wiring/version-history.ts'
 import { type DeployedConsumers, readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { type RowHandlers, reachesDecode } from './absent-handlers.ts'
 import { readEventId } from './identify-dead-row.ts'
-import { formerNamesOf, type NameHistory, namesOfConsumer, namesOfWorker, newNamesOf } from './name-history.ts'
 
 /*
  * Could a redrive repeat or lose work, because handlers have changed their names? The *receiver* is the handler that

@@ -2,8 +2,8 @@ import type { RowSummary } from '../row-summary.ts'
 import { stateNameInListing } from '../state-names.ts'
 import type { Resolution } from '../stored-messages/resolve-letters.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
+import { type NameHistory, namesOfWorker, newNamesOf } from '../wiring/name-history.ts'
 import type { ActionRun } from './letter-run.ts'
-import { type NameHistory, namesOfWorker, newNamesOf } from './name-history.ts'
 
 /*
  * The last step of a rename discards the old name's retries, which its new names have taken over. A dead letter that is

@@ -1,8 +1,8 @@
-import { HOW_TO_RELEASE } from '../../base/held-group.ts'
+import { type HeldGroup, HOW_TO_RELEASE } from '../../base/held-group.ts'
 import { commandLine, type Flags } from '../command-line.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import type { PausableHold } from '../pause/paused-letters.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
+import type { CurrentNames } from '../wiring/current-names.ts'
 
 /*
  * What releases a held group? All commands and the console give this advice. The first rule that applies decides.
@@ -17,11 +17,8 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
  * Setting a renamed handler's events aside would let the group's later events overtake them. The browser uses the words.
  */
 
-/** `deployed` has the handlers that are known to exist, and `replaced` the new names of those that seem renamed. */
-export type CurrentNames = {
-  readonly deployed: readonly string[]
-  readonly replaced: ReadonlyMap<string, readonly string[]>
-}
+/** `pause` is the name of the pause that the group waits for. */
+export type PausableHold = HeldGroup & { readonly pause?: string }
 
 export const NO_NAMES: CurrentNames = { deployed: [], replaced: new Map() }
 

@@ -1,4 +1,5 @@
 import { type HeldGroup, holdsAmong } from '../../base/held-group.ts'
+import type { PausableHold } from '../holds/release-advice.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
@@ -14,9 +15,6 @@ import { type PauseState, readPauses } from './pause.ts'
  * A consumer parks a redriven dead letter of a held group again before it notices the pause. That event is the first of
  * its hold, and waits behind nothing. So lists and counts show it as redriven, like one without a group.
  */
-
-/** `pause` is the name of the pause that the group waits for. */
-export type PausableHold = HeldGroup & { readonly pause?: string }
 
 const pauseOf = (handler: string, pauses: readonly PauseState[]): string | undefined =>
   pauses.find(({ name }) => selectsHandler(name, handler))?.name

@@ -1,4 +1,5 @@
-import { type CurrentNames, isAbsent } from '../holds/release-advice.ts'
+import { isAbsent } from '../holds/release-advice.ts'
+import type { CurrentNames } from '../wiring/current-names.ts'
 import type { StatusFacts } from './status-facts.ts'
 
 /*

@@ -7,9 +7,9 @@ import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime } from '../format.ts'
 import {
-  type CurrentNames,
   NO_NAMES,
   needsRedrive,
+  type PausableHold,
   releaseAllCommand,
   releaseCommand,
   releaseOf,
@@ -18,7 +18,6 @@ import {
 import type { Concern, InternalConcern, LogHint, Notice } from '../notice.ts'
 import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
-import type { PausableHold } from '../pause/paused-letters.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {
   LONGEST_RETENTION_MS,
@@ -31,6 +30,7 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
+import type { CurrentNames } from '../wiring/current-names.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
 import { absentConcerns, absentNotes } from './absent-advice.ts'
 import type { AbsentHandler } from './absent-steps.ts'

@@ -1,15 +1,9 @@
 import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
 import { heldGroups } from '../holds/list-holds.ts'
+import type { PausableHold } from '../holds/release-advice.ts'
 import type { PauseState } from '../pause/pause.ts'
-import {
-  isParkedForPause,
-  PAUSED_REASON,
-  type PausableHold,
-  waitsForPause,
-  withPausedHeads,
-  withPauses,
-} from '../pause/paused-letters.ts'
+import { isParkedForPause, PAUSED_REASON, waitsForPause, withPausedHeads, withPauses } from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'

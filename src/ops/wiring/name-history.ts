@@ -1,9 +1,9 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { handlersOf, typesOfHandler } from '../wiring/handler-names.ts'
-import { possibleRenames } from '../wiring/renames.ts'
-import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
-import type { WiredWorker } from '../wiring/workers.ts'
+import { handlersOf, typesOfHandler } from './handler-names.ts'
+import { possibleRenames } from './renames.ts'
+import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
+import type { WiredConsumer } from './wiring.ts'
+import type { WiredWorker } from './workers.ts'
 
 /*
  * Which names have come and gone? Both terms hold for one event type, and pair names that never ran side by side.

@@ -1,10 +1,15 @@
-import type { CurrentNames } from '../holds/release-advice.ts'
 import type { CheckedSystem } from '../system.ts'
-import { handlersOf, typesIn } from '../wiring/handler-names.ts'
-import { historyOf } from '../wiring/version-history.ts'
-import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
-import { readWorkers, type WiredWorker } from '../wiring/workers.ts'
+import { handlersOf, typesIn } from './handler-names.ts'
 import { type NameHistory, namesOfConsumer, namesOfWorker, newNamesOf } from './name-history.ts'
+import { historyOf } from './version-history.ts'
+import { readDeployedConsumers, type WiredConsumer } from './wiring.ts'
+import { readWorkers, type WiredWorker } from './workers.ts'
+
+/** `deployed` has the handlers that are known to exist, and `replaced` the new names of those that seem renamed. */
+export type CurrentNames = {
+  readonly deployed: readonly string[]
+  readonly replaced: ReadonlyMap<string, readonly string[]>
+}
 
 /** For advice beside another result, so it does not report a denied read. */
 export async function readCurrentNames(system: CheckedSystem): Promise<CurrentNames> {
