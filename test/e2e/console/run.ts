@@ -39,7 +39,7 @@ import {
 import { discardSeenRound, keepUp, redriveSplitGroup, setSeenRoundAside } from './order-and-rounds.ts'
 import { repairPurge } from './purged-queue.ts'
 import { foldRepeats } from './repeats.ts'
-import { changeEnvFile, fixCrash, fixHang, verifyBrokenCode } from './saved-fixes.ts'
+import { changeEnvFile, fixCrash, fixHang, keepSlowRun, verifyBrokenCode } from './saved-fixes.ts'
 import { failAgain } from './second-failure.ts'
 import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
@@ -106,6 +106,7 @@ const SCENES = [
   explainExits,
   fixCrash,
   fixHang,
+  keepSlowRun,
   changeEnvFile,
   verifyBrokenCode,
   sendWhatIsShown,

@@ -56,6 +56,19 @@ export async function fixHang(page: Page, folder: string): Promise<void> {
   say('a slow run shows with its output, and a saved fix replaces it')
 }
 
+export async function keepSlowRun(page: Page, folder: string): Promise<void> {
+  const waits = afterPay(`async () => { while (!existsSync('go')) await new Promise((done) => setTimeout(done, 50)) }`)
+  await using shop = await openShop(page, folder, waits, `import { existsSync } from 'node:fs'`)
+  await shop.write({ key: 'slow' })
+  await banner(page, 'warning', 'has been running for more than 10 seconds')
+
+  await shop.save(SHIP, `throw new Error('no settings')`)
+  await banner(page, 'bad', 'shop.js does not load')
+  await shop.touch('go')
+  await handled(page, 'slow')
+  say('a save that does not load ends no slow run')
+}
+
 export async function changeEnvFile(page: Page, folder: string): Promise<void> {
   const save = (text: string): Promise<void> => writeFile(join(folder, '.env'), text)
   await save('STAGE=dev\n')

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
-import { DEV_SYSTEM_PATH } from '../../../src/console/views/dev-system.ts'
+import { DEV_SYSTEM_PATH, UNLOADED_PATH } from '../../../src/console/views/dev-system.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
@@ -80,8 +80,8 @@ async function serveOther(): Promise<{ readonly port: number; readonly requests:
   return { port: (server.address() as AddressInfo).port, requests }
 }
 
-async function askRoute(headers: Record<string, string>): Promise<readonly [status: unknown, body: string]> {
-  const asked = get({ hostname: '127.0.0.1', port, path: DEV_SYSTEM_PATH, headers })
+async function askRoute(path: string, headers = {}): Promise<readonly [status: unknown, body: string]> {
+  const asked = get({ hostname: '127.0.0.1', port, path, headers })
   const [answer] = (await once(asked, 'response')) as [IncomingMessage]
   return [answer.statusCode, await text(answer)]
 }
@@ -128,11 +128,13 @@ it('--dev fails if another program has the port, or if a flag names a deployed s
     })
 })
 
-it('the route of --dev tells no password, and nothing to another site', async () => {
-  const [status, body] = await askRoute({})
+it('the routes of --dev tell no password, and nothing to another site', async () => {
+  const [status, body] = await askRoute(DEV_SYSTEM_PATH)
   expect([status, Object.keys(JSON.parse(body))]).toEqual([200, ['address', 'consumers']])
   expect(body).not.toMatch(/ann:|hunter2/)
+  expect(await askRoute(UNLOADED_PATH)).toEqual([200, '[]'])
 
-  for (const headers of [{ host: `other.example:${port}` }, { origin: 'http://other.example' }])
-    expect(await askRoute(headers)).toEqual([403, expect.not.stringContaining('outbox-')])
+  for (const path of [DEV_SYSTEM_PATH, UNLOADED_PATH])
+    for (const headers of [{ host: `other.example:${port}` }, { origin: 'http://other.example' }])
+      expect(await askRoute(path, headers)).toEqual([403, expect.not.stringContaining('outbox-')])
 })
