@@ -1,3 +1,4 @@
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { HOW_TO_RELEASE } from '../../../src/base/held-group.ts'
 import { findRootCauses } from '../../../src/console/views/root-causes.ts'
@@ -38,6 +39,25 @@ it("`status` counts a worker's dead letter for its handler, and once in the tota
   const status = await shop.answered(readStatus(shop.system))
   expect(status.handlers).toMatchObject([{ name: 'shop/h', dead: 1, example: shop.hold.id }])
   expect(totalsOf(status).dead).toBe(1)
+})
+
+it('`status` reads all dead rows of groups, but only 1,000 others, and says so', async () => {
+  const shop = await openShop()
+  shop.broken.add('alone')
+  await shop.write({ key: 'alone', data: 'alone' })
+  await shop.until(() => shop.isDead('alone'))
+  const dead = shop.row('alone') ?? {}
+  for (let n = 0; n < 1004; n += 1) {
+    const pk = { S: dead['pk']?.S?.replace('alone', `alone-${n}`) ?? '' }
+    await shop.system.dynamo.send(new PutItemCommand({ TableName: shop.system.outboxTable, Item: { ...dead, pk } }))
+  }
+
+  expect(await shop.answered(readStatus(shop.system))).toMatchObject({
+    dead: { count: 1006 },
+    handlers: [{ name: 'shop/h', dead: 1001 }],
+    holds: [shop.hold],
+    unchecked: [expect.stringContaining('the handlers of 5 dead rows')],
+  })
 })
 
 it("the console's banner names the held group under the dead row", async () => {
