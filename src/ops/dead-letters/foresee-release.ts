@@ -14,8 +14,14 @@ import { readCurrentNames } from '../wiring/current-names.ts'
 /** `counts` has the number of parked events in each released group. `handlers` are known to get such events. */
 type Release = { readonly counts: readonly number[]; readonly handlers: readonly string[] }
 
-/** The held groups that still wait for an absent handler after the discard. `holds` has their ids. */
-type StillHeld = { readonly holds: ReadonlySet<string | undefined>; readonly notices: readonly Notice[] }
+/** The held groups that still wait for an absent handler after the discard. */
+type StillHeld = {
+  /** Their ids. */
+  readonly holds: ReadonlySet<string | undefined>
+  /** How many of them begin with a parked event. A discard wakes those, but they cannot go on. */
+  readonly wokenInVain: number
+  readonly notices: readonly Notice[]
+}
 
 /**
  * Says how many parked events run if these events are discarded, and which pauses delay them. For groups that stay held
@@ -45,12 +51,9 @@ export async function foreseeRelease(
 }
 
 /** After a discard, says what releases the groups that an absent handler still holds. */
-export async function reportStillHeld(
-  system: CheckedSystem,
-  discarded: readonly DeadItem[],
-): Promise<readonly Notice[]> {
+export async function reportStillHeld(system: CheckedSystem, discarded: readonly DeadItem[]): Promise<StillHeld> {
   const grouped = discarded.filter(({ where, group }) => where === 'message' && group !== undefined)
-  return (await findStillHeld(system, await readLetters(system, grouped), grouped)).notices
+  return findStillHeld(system, await readLetters(system, grouped), grouped)
 }
 
 async function readLetters(system: CheckedSystem, discarded: readonly DeadItem[]): Promise<readonly DeadLetter[]> {
@@ -76,7 +79,7 @@ async function findStillHeld(
   const touched = new Set(letters.flatMap(({ item, hold }) => (groups.has(groupOf(item)) ? hold : [])))
   const isDiscarded = isAmong(discarded)
   const remaining = holdsAmong(letters.filter((letter) => touched.has(letter.hold) && !isDiscarded(letter)))
-  if (remaining.length === 0) return { holds: new Set(), notices: [] }
+  if (remaining.length === 0) return { holds: new Set(), wokenInVain: 0, notices: [] }
 
   const names = await readCurrentNames(system)
   const blocked = remaining.filter((hold) => 'handler' in releaseOf(summarizeHold(hold), names))
@@ -85,7 +88,8 @@ async function findStillHeld(
     const text = `${verdict}${releaseText(release, audience)}.`
     return { kind: 'still-held', text, command: releaseCommand(release) }
   })
-  return { holds: new Set(blocked.map(({ id }) => id)), notices }
+  const wokenInVain = blocked.filter(({ head }) => head.item.state === 'parked').length
+  return { holds: new Set(blocked.map(({ id }) => id)), wokenInVain, notices }
 }
 
 function releaseInLedgers(letters: readonly DeadLetter[], discarded: readonly DeadItem[]): Release {

@@ -1,6 +1,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { runCommand } from '../../support/command-line.ts'
+import { MINUTE } from '../../support/durations.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
 import { CONTINUE } from '../../support/setups/grouped-shop.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
@@ -87,4 +88,32 @@ it('`status` and `dead-letters` say that a removed handler blocks a group, and w
   await world.run()
   expect(await type('dead-letters')).toContain('3 dead letters')
   expect(shipped).toEqual(['1', 'other', '2', '3'])
+})
+
+it("a discard of a removed handler's dead letter says that its group stays held, also with --yes", async () => {
+  const shipped: unknown[] = []
+  const mail = on('placed', 'mail', () => Promise.reject(permanentError('no')))
+  const ship = on('placed', 'ship', ({ key }) => void shipped.push(key))
+  const world = await startSystemWithCli(dynamo.client, { shop: { handlers: [mail, ship] } })
+  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out.replace(/\s+/g, ' ')
+  for (const key of ['1', '2']) await world.write({ type: 'placed', group: 'ann', key })
+  await world.run()
+  world.deploy({ handlers: [ship] })
+  await world.write({ type: 'placed', group: 'bob', key: 'other' })
+  await world.run()
+
+  for (const flags of ['', ' --yes']) {
+    const said = await type(`discard --handler shop/mail --reason test${flags}`)
+    expect(said, flags).toMatch(
+      /1 group stays held\. shop\/mail is no longer deployed.*--handler shop\/mail --set-aside/,
+    )
+    expect(said, flags).not.toMatch(/will run|continues/)
+  }
+  await world.run()
+  expect(shipped).toEqual(['1', 'other'])
+
+  await type('redrive --handler shop/mail --set-aside --yes')
+  // The consumer retries the discard's message for ten minutes, in case the handler is being deployed.
+  await world.run(11 * MINUTE)
+  expect(shipped).toEqual(['1', 'other', '2'])
 })
