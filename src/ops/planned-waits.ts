@@ -122,9 +122,11 @@ export function failingSince(row: LedgerRow): number {
 
 /**
  * Returns the display name of a ledger row's state. An event that is waiting for a rate limit is always shown as
- * waiting. Its stored state can still be `running` if the previous attempt crashed.
+ * waiting. Its stored state can still be `running` if the previous attempt crashed. Only `markPausedHeads` can tell
+ * that a parked row is a redriven dead letter.
  */
-export function stateNameOfRow(row: LedgerRow): NameInHandler {
+export function stateNameOfRow(row: LedgerRow & Pick<HandlerState, 'state'>): NameInHandler {
+  if (row.state === 'redriven') return 'redriven'
   return stateNameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
 }
 

@@ -1,8 +1,13 @@
 import { type HeldGroup, holdsAmong } from '../../base/held-group.ts'
+import { stateOf } from '../../ledger/format/state.ts'
+import { firstInHold } from '../../ledger/store/hold-pages.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
+import type { FoundEvent } from '../find/find-event.ts'
 import type { PausableHold } from '../holds/release-advice.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { type PauseState, readPauses } from './pause.ts'
 
 /*
@@ -26,7 +31,7 @@ export function waitsForPause({ redriven, handler }: DeadItem, pauses: readonly 
 
 const isParkedAgain = ({ item, round }: DeadLetter): boolean => item.state === 'parked' && round > 0
 
-const asRedriven = (letter: DeadLetter): DeadLetter => ({
+export const asRedriven = (letter: DeadLetter): DeadLetter => ({
   ...letter,
   item: { ...letter.item, state: 'dead', redriven: true, reason: letter.failure ?? PAUSED_REASON },
 })
@@ -58,6 +63,24 @@ export function createPausedHeadLookup(system: CheckedSystem): (letter: DeadLett
     tags ??= read()
     return (await tags).has(letter.tag) ? asRedriven(letter) : letter
   }
+}
+
+/** Like {@link withPausedHeads}, for one event. It sets the `state` of such rows, and sends requests only for them. */
+export async function markPausedHeads<Event extends FoundEvent>(
+  system: CheckedSystem,
+  event: Event,
+  unchecked: SkippedChecks,
+): Promise<Event> {
+  const mark = async (entry: LedgerEntry): Promise<LedgerEntry> => {
+    const { ledger, name, id, row } = entry
+    if (row?.hold === undefined || stateOf(row) !== 'parked' || row.round === 0) return entry
+    if (pauseOf(name, await readPausesIfPossible(system)) === undefined) return entry
+
+    const needs = 'held groups: that needs dynamodb:BatchGetItem on the ledger'
+    const first = await ifAllowed(firstInHold(ledger, row.hold), needs, unchecked)
+    return first?.id === id && first.name === name ? { ...entry, row: { ...row, state: 'redriven' } } : entry
+  }
+  return { ...event, ledgerEntries: await Promise.all(event.ledgerEntries.map(mark)) }
 }
 
 /** Rules 2 and 3. `items` must have the first event of each hold. */

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
+import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { permanentError } from '../../../src/consumer/index.ts'
-import { pause, readStatus, redrive } from '../../../src/ops/index.ts'
+import { pause, readStatus, redrive, showEvent, showGroup } from '../../../src/ops/index.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 
@@ -45,6 +47,27 @@ it('`status` names no dead letter for a group that only waits for a pause', asyn
   expect(words).toContain('parked until the pause ends')
   expect(words).toContain('Resume it to let the group go on')
   expect(words).not.toMatch(/behind a dead letter|dynamodb-outbox redrive/)
+})
+
+it('the event and its group show a redriven first event that waits for a pause as redriven', async () => {
+  const shop = openWiredShop()
+  shop.failOnly('pay a')
+  const [id = '', later = ''] = await shop.order(['a', 'b'], 'ann')
+  await pauseNow(shop, 'c/pay')
+  await redrive(shop.system, { ...ANN, select: { all: true } })
+  await shop.run()
+
+  const { events } = await showGroup(shop.system, { source: 'shop', group: 'ann' })
+  expect(events.map(({ handlers }) => handlers[0]?.state)).toEqual(['redriven', 'parked'])
+  expect(await showEvent(shop.system, { id })).toMatchObject({
+    handlers: [{ status: 'failed', state: 'redriven' }],
+    deadLetters: [{ state: 'dead', redriven: true }],
+  })
+  expect((await typeIn(shop, `show ${id}`)).words).toContain('status redriven')
+  expect((await typeIn(shop, `show ${later}`)).words).toContain('status parked')
+
+  const screen = await readEventDetails(checkSystem('console', shop.system), { id }, undefined)
+  expect(screen?.timeline).toMatchObject([{ stateName: 'redriven', handlers: [{ stateName: 'redriven' }] }])
 })
 
 it("`status` advises to resume if a redrive waits behind another handler's pause", async () => {
