@@ -35,7 +35,7 @@ type Visit = (messages: readonly Message[]) => Promise<readonly Message[]>
 
 type WalkOptions = {
   readonly signal?: AbortSignal | undefined
-  /** The clock that tells late messages. Without it, step 1 goes on for as long as messages keep arriving. */
+  /** Times the read, to tell late messages. Without it, step 1 goes on for as long as messages keep arriving. */
   readonly now?: () => number
   /** Returns how many messages of a group the caller expects in the DLQ, but has not received yet. */
   readonly expected?: (group: string) => number
@@ -53,9 +53,10 @@ type Walk = {
   readonly inFlight: InFlightMessages
   /** How many different messages were received, including those that `visit` has deleted. */
   received: number
-  /** When step 1 began, and how many of the `received` messages were sent after that. */
-  readonly begun: number
+  /** How many of those were sent after step 1 began. */
   late: number
+  /** The ms since step 1 began. */
+  readonly elapsed: () => number
   /** How many receives and releases were sent. */
   requests: number
   wastedRequests: number
@@ -84,12 +85,13 @@ type SearchPlan = {
 export async function walkDeadLetters(
   queue: DeadLetterQueue,
   visit: Visit,
-  { signal, now, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
+  { signal, now = () => 0, expected = () => 0, refresh, onlyExpected }: WalkOptions = {},
 ): Promise<{ readonly hidden: number }> {
   const inFlight = trackInFlightMessages()
   const countAtStart = await countMessages(queue)
   const counters = { received: 0, late: 0, requests: 0, wastedRequests: 0, emptyInARow: 0 }
-  const walk: Walk = { queue, visit, signal, inFlight, begun: now?.() ?? Number.POSITIVE_INFINITY, ...counters }
+  const begun = now()
+  const walk: Walk = { queue, visit, signal, inFlight, elapsed: () => now() - begun, ...counters }
 
   try {
     const { cutOff } = await receiveUntilNothingNew(walk, countAtStart)
@@ -126,7 +128,7 @@ async function receiveUntilNothingNew(
   let lateInARow = 0
 
   while (repeatsInARow <= walk.inFlight.size() && lateInARow < MAX_LATE_BATCHES && !walk.signal?.aborted) {
-    const { batch, repeats } = await receiveBatch(walk)
+    const { batch, repeats, late } = await receiveBatch(walk)
     if (batch.length === 0) break
 
     const tenth = batch[VISIBLE_PER_GROUP - 1]
@@ -134,7 +136,7 @@ async function receiveUntilNothingNew(
     repeatsInARow = repeats === batch.length ? repeatsInARow + repeats : 0
 
     const mayHaveOlder = tenth !== undefined && walk.received - walk.late < countAtStart
-    lateInARow = !mayHaveOlder && batch.every((message) => isLate(walk, message)) ? lateInARow + 1 : 0
+    lateInARow = !mayHaveOlder && late === batch.length ? lateInARow + 1 : 0
   }
   return { cutOff }
 }
@@ -228,17 +230,21 @@ async function releaseAndReceive(walk: Walk, groups: readonly string[]): Promise
   return walk.received > receivedBefore ? 'found-new' : 'nothing-new'
 }
 
+type Received = { readonly batch: readonly Message[]; readonly repeats: number; readonly late: number }
+
 /** Receives one batch, and visits its new messages. `repeats` counts the others, which were already in flight. */
-async function receiveBatch(walk: Walk): Promise<{ readonly batch: readonly Message[]; readonly repeats: number }> {
+async function receiveBatch(walk: Walk): Promise<Received> {
   const { queue, inFlight, visit } = walk
+  const elapsed = walk.elapsed()
   const batch = await receiveFromDlq(queue)
   const fresh = inFlight.add(batch)
+  const late = fresh.filter((message) => isLate(message, elapsed)).length
   walk.requests += 1
   walk.received += fresh.length
-  walk.late += fresh.filter((message) => isLate(walk, message)).length
+  walk.late += late
 
   if (fresh.length > 0) inFlight.remove(await visit(fresh))
-  return { batch, repeats: batch.length - fresh.length }
+  return { batch, repeats: batch.length - fresh.length, late }
 }
 
 /** Splits groups into chunks with at most nine messages in flight, which leaves room in a batch for a missed one. */
@@ -260,7 +266,15 @@ function canSearch(walk: Walk, groups: readonly string[]): boolean {
   return !groups.some((group) => isFull(walk, group))
 }
 
-const isLate = ({ begun }: Walk, { Attributes }: Message): boolean => Number(Attributes?.SentTimestamp) > begun
+/**
+ * Whether a message is younger than the read. It compares two durations, because the local clock can differ from that
+ * of SQS. Only a first receive shows a message's age, and a message that SQS has moved has had that in another queue.
+ */
+function isLate({ Attributes = {} }: Message, elapsed: number): boolean {
+  const { ApproximateReceiveCount, ApproximateFirstReceiveTimestamp, SentTimestamp } = Attributes
+  if (ApproximateReceiveCount !== '1' || Attributes.DeadLetterQueueSourceArn !== undefined) return false
+  return Math.max(0, Number(ApproximateFirstReceiveTimestamp) - Number(SentTimestamp)) < elapsed
+}
 
 const isFull = ({ inFlight }: Walk, group: string): boolean => inFlight.handlesOf(group).length >= VISIBLE_PER_GROUP
 

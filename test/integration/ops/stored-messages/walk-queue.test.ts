@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { listDeadLetters, redrive } from '../../../../src/ops/index.ts'
+import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { MINUTE } from '../../../support/durations.ts'
-import { asks, followedBy, refused } from '../../../support/faults/wire.ts'
+import { asks, followedBy, precededBy, refused } from '../../../support/faults/wire.ts'
 import { CONTINUE } from '../../../support/setups/grouped-shop.ts'
-import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
 const moved = (shop: WiredShop, MessageGroupId: string) =>
@@ -114,4 +114,43 @@ it('the rerun of a failed redrive reports the DLQ message that it cannot delete'
   shop.operator.once(asks('TransactWrite', 'leftovers'), refused())
   await expect(redrive(shop.system, options)).rejects.toThrow()
   expect(await redrive(shop.system, options)).toMatchObject({ done: 1, leftover: 1, hidden: 0 })
+})
+
+describe.each([
+  ['behind', -5 * MINUTE],
+  ['right', 0],
+  ['ahead', 5 * MINUTE],
+])("if the operator's clock is %s,", (_, offset) => {
+  const systemOf = ({ system, clock }: WiredShop) => ({
+    ...system,
+    clock: { ...clock, now: () => clock.now() + offset },
+  })
+  const beforeReceives = (shop: WiredShop, act: () => unknown) =>
+    shop.operator.always(asks('ReceiveMessage'), precededBy(act))
+
+  it.each([false, true])('discard finds all messages that the count omits (listed before: %s)', async (isListed) => {
+    const shop = openWiredShop()
+    shop.deadLetters.setCountLag(10 * MINUTE)
+    for (const n of upTo(45)) moved(shop, `g${n}`)
+    if (isListed) await listDeadLetters(shop.direct)
+    beforeReceives(shop, () => shop.skip(100))
+
+    expect(await discard(systemOf(shop), { ...WHY, select: { all: true } })).toMatchObject({ done: 45, hidden: 0 })
+    expect(shop.deadLetters.depth()).toMatchObject({ visible: 0, invisible: 0 })
+  })
+
+  it('listDeadLetters ends although messages keep arriving, and has all older ones', async () => {
+    const shop = openWiredShop()
+    for (const n of upTo(45)) moved(shop, `g${n}`)
+    const arriving = upTo(100)
+    beforeReceives(shop, () => {
+      shop.skip(500)
+      if (arriving.pop()) moved(shop, shop.clock.id())
+    })
+
+    const { items, hidden } = await listDeadLetters(systemOf(shop))
+    expect(hidden).toBe(0)
+    expect(items.length).toBeGreaterThanOrEqual(45)
+    expect(items.length).toBeLessThan(60)
+  })
 })
