@@ -17,11 +17,22 @@ export function keptForBypass(handler: string): Resolution {
   return { outcome: 'kept', note }
 }
 
-/** For an event that would run before `earlier`, the dead letters that the redrive does not send. */
-export function keepIfBehind(earlier: readonly DeadItem[]): (Resolution & { earlier: typeof earlier }) | undefined {
+/**
+ * For an event that would run before `earlier`, the dead letters that the redrive does not send. In a plain redrive,
+ * pass the event's `handler`. If the first of them has another one, that is a former name.
+ */
+export function keepIfBehind(
+  earlier: readonly DeadItem[],
+  handler?: string,
+): (Resolution & { earlier: typeof earlier }) | undefined {
   const [first] = earlier
   if (first === undefined) return undefined
-  const note = `it would run before ${shellQuote(first.id)}, an earlier dead letter of its group: --out-of-order sends it anyway. To keep the order, redrive both, as --group does`
+
+  const cure =
+    handler === undefined || handler === first.handler
+      ? 'redrive both, as --group does'
+      : `first redrive that one with --handler ${first.handler} --as ${handler}`
+  const note = `it would run before ${shellQuote(first.id)}, an earlier dead letter of its group: --out-of-order sends it anyway. To keep the order, ${cure}. If that one is outdated, discard it`
   return { outcome: 'kept', note, earlier }
 }
 

@@ -43,6 +43,23 @@ describe('an event that would run before an earlier dead letter of its group and
     for (const key of [2, 3, 4]) expect(await send(key)).toMatchObject({ done: 1 })
   })
 
+  it.each(['all', 'handler', 'ids'] as const)('is kept if that one has the former name (select: %s)', async (by) => {
+    const shop = openGroupedShop([['placed', 'mail', CONTINUE]], ['mail 1', 'send 2'])
+    await shop.play('placed')
+    const system = shop.redeploy([['placed', 'send', CONTINUE]])
+    await shop.play('placed')
+    shop.failing.clear()
+
+    const select = { all: { all: true as const }, handler: { handler: 'c/send' }, ids: { ids: [shop.id(2)] } }[by]
+    const notes: unknown[] = []
+    expect(await shop.redrive({ select, onOutcome: ({ note }) => notes.push(note) }, system)).toMatchObject({ done: 0 })
+    expect(notes).toContainEqual(expect.stringContaining('--handler c/mail --as c/send'))
+
+    await shop.redrive({ select: { handler: 'c/mail' }, as: 'c/send' }, system)
+    await shop.redrive({ select }, system)
+    expect(shop.done).toEqual(['send 1', 'send 2'])
+  })
+
   it('is kept if only the DLQ has the two', async () => {
     const shop = openWiredShop({ withoutLetters: true, handler: CONTINUE })
     shop.failOnly('pay 1', 'pay 2')
