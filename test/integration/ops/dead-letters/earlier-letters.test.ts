@@ -98,6 +98,7 @@ it('a discard leaves an event that fails again between the comparison with its d
   const first = await plan()
   await shop.redrive()
 
+  expect(await runAction(shop.system, 'discard', { ...request, seen: first?.digest ?? '' })).toBeUndefined()
   expect(await actOnSelection('discard', shop.system, request, { seen: first?.stamps })).toMatchObject({ done: 0 })
   expect(await shop.listed()).toEqual(['1 dead'])
   const seen = (await plan())?.stamps
