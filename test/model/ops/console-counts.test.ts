@@ -159,7 +159,12 @@ it.each(seeds(50))('the overview agrees with the lists and with `status`, seed %
 /** Does what the page's button for this advice does. */
 async function press({ system }: WiredShop, release: Release): Promise<unknown> {
   if (release.step === 'resume' || release.step === 'wait') return undefined
-  if ('id' in release) return resolveLetters(system, 'redrive', { ...ANN, select: { ids: [release.id] } })
+  if ('id' in release) {
+    const request = { ...ANN, select: { ids: [release.id] } }
+    // If an earlier dead letter of the group was set aside, the dialog offers to send this one out of order.
+    const { keptForOrder } = await resolveLetters(system, 'redrive', { ...request, dryRun: true })
+    return resolveLetters(system, 'redrive', { ...request, outOfOrder: keptForOrder > 0 })
+  }
   const how = release.step === 'move' ? { as: release.as } : { setAside: true }
   return resolveLetters(system, 'redrive', { ...ANN, select: { handler: release.handler }, ...how })
 }
