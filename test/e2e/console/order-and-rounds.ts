@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
+import { setInterval } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import { open, openShop, press, say, shows } from './kit.ts'
 
@@ -107,7 +107,10 @@ export async function keepUp(page: Page, folder: string): Promise<void> {
   let isWriting = true
   const writing = (async () => {
     // Faster than the long poll of a second, so that no read of the dead-letter queue comes back empty.
-    for (; isWriting; await setTimeout(700)) await shop.write({ key: `order ${++written}` })
+    for await (const _ of setInterval(700)) {
+      if (!isWriting) break
+      await shop.write({ key: `order ${++written}` })
+    }
   })()
 
   try {

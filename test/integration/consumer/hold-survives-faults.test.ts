@@ -27,7 +27,7 @@ describe('a duplicate of a dead letter from before `onDeadLetter: hold` was enab
     shop.duplicate(old)
     await shop.order([3], 'g')
     shop.fix()
-    await redrive(shop.system, { ...ANN, select: { ids: [head] } })
+    await redrive(shop.system, { ...ANN, select: { ids: [head] }, outOfOrder: true })
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })

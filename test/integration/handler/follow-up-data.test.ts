@@ -23,9 +23,12 @@ it('a handler gets the stored form of an event that a test passes to `runHandler
   expect(seen).toEqual([{ id: expect.any(String), email: user.email }])
 })
 
+/** It reads `passwordHash`, and leaves it out of its output. */
 const Renamed = defineEvent({
   type: Joined.type,
-  schema: z.object({ email: z.string() }).transform(({ email }) => ({ to: email })),
+  schema: z
+    .object({ email: z.string(), passwordHash: z.unknown().default('') })
+    .transform(({ email }) => ({ to: email })),
 })
 const REFUSAL = { code: 'INVALID_EVENT', message: expect.stringContaining('ignores or replaces data.passwordHash') }
 

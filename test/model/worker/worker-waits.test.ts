@@ -32,7 +32,9 @@ it.each([undefined, 1])(
     expect.soft(writeUnits).toBeLessThanOrEqual(3 + 0.047 * EVENTS)
     expect.soft(calls / 10).toBeLessThanOrEqual(20)
     isDown = false
-    expect(await site.until(() => site.startedAt.size === EVENTS, 210_000)).toBe(true)
+    // Without `seconds`, a pause of up to 300 seconds may just have begun.
+    const recoveryMs = seconds === undefined ? 330_000 : 210_000
+    expect(await site.until(() => site.startedAt.size === EVENTS, recoveryMs)).toBe(true)
   },
 )
 

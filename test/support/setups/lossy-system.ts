@@ -28,10 +28,10 @@ export function createRecorder() {
 }
 
 /** A system to lose events in. */
-export async function startLossySystem(services: Record<string, Service>, { fifo = true } = {}) {
+export async function startLossySystem(services: Record<string, Service>, { fifo = true, relay = {} } = {}) {
   const { client, stop } = await startDynamo()
   onTestFinished(stop)
-  const world = await startSystem(client, services, { fifo })
+  const world = await startSystem(client, services, { fifo, relay })
   onTestFinished(world.stop)
   const check = (more: VerifyOptions = {}, system: OutboxSystem = world.system) =>
     verify(system, { onEstimate: () => true, ...more })

@@ -30,7 +30,11 @@ export type TestSystem = Awaited<ReturnType<typeof startSystem>>
  * An outbox with the real relay and real consumers, each with its own queues and ledger. Nothing runs by itself: `run`
  * plays Lambda, and skips the time in which nothing happens.
  */
-export async function startSystem(dynamo: DynamoDBClient, services: Record<string, Service>, { fifo = true } = {}) {
+export async function startSystem(
+  dynamo: DynamoDBClient,
+  services: Record<string, Service>,
+  { fifo = true, relay: settings = {} } = {},
+) {
   let skipped = 0
   const skip = (ms: number) => {
     skipped += Math.max(0, Math.ceil(ms))
@@ -83,7 +87,8 @@ export async function startSystem(dynamo: DynamoDBClient, services: Record<strin
   const first = parts[0] as (typeof parts)[number]
   const context = { getRemainingTimeInMillis: () => 600_000 }
   const routes = () => parts.flatMap((part) => part.routes)
-  const buildRelay = () => createRelay({ ...common, client: dynamo, tableName: outboxTable, routes: routes() })
+  const buildRelay = () =>
+    createRelay({ ...common, ...settings, client: dynamo, tableName: outboxTable, routes: routes() })
   let relay = buildRelay()
 
   const relayPending = async (): Promise<void> => {

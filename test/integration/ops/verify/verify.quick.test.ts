@@ -203,7 +203,9 @@ describe('when an event is delayed, `verify`', () => {
 
   it("reports a paused consumer's event as lost two days before its outbox row expires", async () => {
     const { handler, runs } = createRecorder()
-    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
+    // The messages outlive these rows, so that the events can still run at the end.
+    const relay = { keepRelayedSeconds: 7 * 86_400 }
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } }, { relay })
     await pause(world.system, { name: 'shop', ...ANN })
     const id = await world.deliver({ key: '1', group: 'g' })
     world.skip(DAY)
