@@ -56,7 +56,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     'outbox-sweeper': await output('Sweeper'),
   })
   await follow('docs/reference/deployment.md#split-a-handlers-events-by-time', shop, { ...CONFIRMED, 'mail/': 'shop/' })
-  await follow('docs/guides/changes.md', shop, CONFIRMED)
+  await follow('docs/guides/changes.md', shop, { ...CONFIRMED, 'shop/take-payment': 'shop/send-confirmation' })
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }

@@ -158,7 +158,9 @@ it.each([
   const { dynamo } = drill.system
   const { tableName: TableName } = drill.ledger
   const send = async (command: unknown, options?: object): Promise<unknown> => {
-    if (command instanceof UpdateItemCommand && command.input.Key?.['pk']?.S === 'manifests')
+    const { pk, sk } = (command instanceof UpdateItemCommand && command.input.Key) || {}
+    // Without its list of versions, the consumer would run nothing.
+    if (pk?.S === 'manifests' && !sk?.S?.startsWith('! versions'))
       throw Object.assign(new Error('not authorized'), { name: 'AccessDeniedException' })
     return dynamo.send(command as never, options)
   }
