@@ -163,7 +163,8 @@ async function press({ system }: WiredShop, release: Release): Promise<unknown> 
     const request = { ...ANN, select: { ids: [release.id] } }
     // If an earlier dead letter of the group was set aside, the dialog offers to send this one out of order.
     const { keptForOrder } = await resolveLetters(system, 'redrive', { ...request, dryRun: true })
-    return resolveLetters(system, 'redrive', { ...request, outOfOrder: keptForOrder > 0 })
+    const confirmed = { ...request, outOfOrder: keptForOrder > 0 }
+    return resolveLetters(system, 'redrive', confirmed)
   }
   const how = release.step === 'move' ? { as: release.as } : { setAside: true }
   return resolveLetters(system, 'redrive', { ...ANN, select: { handler: release.handler }, ...how })
