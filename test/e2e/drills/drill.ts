@@ -5,6 +5,7 @@ import { expect, onTestFinished } from 'vitest'
 import { shellQuote } from '../../../src/base/words.ts'
 import { deriveRoutes, outlineOf } from '../../../src/deployment/declaration.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { KEEP_RELAYED_SECONDS } from '../../../src/table/row.ts'
 import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
 import { linkedSections, readCommands, withYes } from '../../support/project/pages.ts'
 import { startDynamo } from '../../support/services/dynamo.ts'
@@ -45,7 +46,7 @@ export async function openDrill(services: Record<string, Service>, options?: { f
 
   /** Types what follows `dynamodb-outbox`, and checks the exit code, and that `grantOperate` allows every request. */
   const type = async (line: string, code = 0): Promise<Typed> => {
-    const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0, ...swept }
+    const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0, keepSeconds: KEEP_RELAYED_SECONDS, ...swept }
     if (!hasOwnSweeper) await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
     const script = `${COMMAND.map(shellQuote).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
     const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
