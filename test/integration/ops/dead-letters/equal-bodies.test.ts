@@ -56,7 +56,8 @@ describe.each(Object.entries(BODIES))('messages with %s', (_, bodyOf) => {
 
       const summary = await redrive(withClockOffset(shop, offset), { ...ANN, ...ALL })
       expect(sentBy(shop)).toBe(40)
-      expect(summary).toMatchObject({ done: 40, left: 40 })
+      // The read ends after two batches of new failures.
+      expect(summary).toMatchObject({ done: 40, left: 20 })
       expect(shop.runs).toHaveLength(80)
       expect(await shop.listed()).toHaveLength(40)
     })
