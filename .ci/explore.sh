@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 seed=$((RANDOM * 32768 + RANDOM + 2))
 case "$*" in
-model) command="MODEL_SEED=$seed npm run test:all -- test/model test/integration/hostile" ;;
+model) command="MODEL_SEED=$seed npm run test:source -- test/model test/integration/hostile" ;;
 chaos) command="npm run chaos -- --minutes 10 --seed $seed" ;;
 order) command="SHUFFLE_SEED=$seed npm test -- --maxWorkers 1 && SHUFFLE_SEED=$seed MODEL_RUNS=0.02 npx vitest run --mode rest --maxWorkers 1" ;;
 *) echo 'Name the test: model, chaos or order.' >&2 && exit 2 ;;

@@ -125,12 +125,12 @@ repeat_failures() {
 # Prints what the gate has not run.
 report_omissions() {
   local name
-  printf '\n%-10s %s\n' job 'left out of the gate. To run it, name the job or use --all'
+  printf '\n%-16s %s\n' job 'left out of the gate. To run it, name the job or use --all'
   for name in "${all_jobs[@]}"; do
     if [ -z "${gate_command_of[$name]:-}" ]; then
-      printf '%-10s the whole job: %s\n' "$name" "${about[$name]}"
+      printf '%-16s the whole job: %s\n' "$name" "${about[$name]}"
     elif [ -n "${gate_omits[$name]}" ]; then
-      printf '%-10s %s\n' "$name" "${gate_omits[$name]}"
+      printf '%-16s %s\n' "$name" "${gate_omits[$name]}"
     fi
   done
 }
@@ -138,9 +138,9 @@ report_omissions() {
 # report <name…>: prints the table. Returns 1 unless all have passed.
 report() {
   local name failed=()
-  printf '\n%-10s %-8s %7s\n' job result seconds
+  printf '\n%-16s %-8s %7s\n' job result seconds
   for name; do
-    printf '%-10s %-8s %7s\n' "$name" "${result_of[$name]:-not run}" "${seconds_of[$name]:--}"
+    printf '%-16s %-8s %7s\n' "$name" "${result_of[$name]:-not run}" "${seconds_of[$name]:--}"
     [ "${result_of[$name]:-}" = passed ] || failed+=("$name")
   done
   [ -z "$is_gate" ] || report_omissions
@@ -159,7 +159,7 @@ changed_files() {
 run_jobs() {
   local name group wanted=() needs=' ' needed=() ready
   if [ "$*" = --list ]; then
-    for name in "${all_jobs[@]}"; do printf '%-10s %s\n' "$name" "${about[$name]}"; done
+    for name in "${all_jobs[@]}"; do printf '%-16s %s\n' "$name" "${about[$name]}"; done
     return
   fi
   if [ "$*" = --all ]; then

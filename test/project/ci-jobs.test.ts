@@ -161,7 +161,7 @@ it('`.ci/run --list` prints the job names in the first column', () => {
 })
 
 it.each([
-  ['model', /^seed (\d+): run test:all -- test\/model test\/integration\/hostile$/m],
+  ['model', /^seed (\d+): run test:source -- test\/model test\/integration\/hostile$/m],
   ['chaos', /^seed : run chaos -- --minutes 10 --seed (\d+)$/m],
   ['order', /^seed (\d+): test -- --maxWorkers 1$/m],
 ])('the weekly %s test gets a new seed, and a failure ends with the command that repeats it', (test, started) => {

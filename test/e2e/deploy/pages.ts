@@ -103,7 +103,7 @@ async function typeBesideDev(line: string, folder: string): Promise<void> {
 /** What else CI runs. `npm run test:install` types the commands of its page. */
 const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
 
-/** `npm run test:recipes` follows the first page, and `npm run drills` pastes every block of the others. */
+/** `npm run test:contributing` follows the first page, and `npm run drills` pastes every block of the others. */
 const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', ...REPAIR_PAGES]
 
 /** Only the part `tools` types these. */

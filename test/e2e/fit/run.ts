@@ -14,7 +14,7 @@ import type { Shell } from './cdk-init.ts'
 import { type GeneratedProject, INSTALLATIONS, type Installation, type Project } from './installations.ts'
 
 /**
- * `npm run test:fit [-- --json] [-- --only <part of a title>]` installs the packed package together with common tools,
+ * `npm run test:compatibility [-- --json] [-- --only <part of a title>]` installs the packed package together with common tools,
  * in their newest versions and in the oldest ones that it supports.
  *
  * Small projects compile an app with their own settings, and the app handles an event. The exit code is 1 if a step of

@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../../..')
 const RECIPE = /^```diff\n \/\/ [\w.-]+\n/m
 
 /**
- * The documentation pages that contain TypeScript. CONTRIBUTING.md is excluded, because `npm run test:recipes` covers
+ * The documentation pages that contain TypeScript. CONTRIBUTING.md is excluded, because `npm run test:contributing` covers
  * it.
  */
 const PAGES = new Map([...(await readPages())].filter(([, text]) => /^```ts$/m.test(text) || RECIPE.test(text)))
@@ -105,7 +105,7 @@ function compilerConfig(): object {
     },
     include: ['**/*.md/**/*', 'doc-comments'],
     // These samples need the Pulumi, SST and Jest types, which are not installed here. The deployment test installs Pulumi in
-    // its `tools` part, and `test:fit` installs Jest.
+    // its `tools` part, and `test:compatibility` installs Jest.
     exclude: ['without-cdk.md/index.ts', 'without-cdk.md/sst.config.ts', 'testing.md/test'].map(
       (path) => `*/docs/guides/${path}`,
     ),

@@ -6,7 +6,7 @@ import { describeTestsOf, openPage, repeat } from './open-page.ts'
 
 const PAGE = 'docs/guides/testing.md'
 
-// `npm run test:fit` compiles 'test/shop.test.ts', and runs it with Jest.
+// `npm run test:compatibility` compiles 'test/shop.test.ts', and runs it with Jest.
 // Each file gets its own copy of the app, as it does under a test runner.
 for (const file of ['first.test.mts', 'shop.test.mts', 'time.test.mts', 'dead-letter.test.mts'])
   await describeTestsOf(PAGE, [file])

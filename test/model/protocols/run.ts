@@ -7,8 +7,8 @@ import { formatSchedule, parseSchedule } from '../simulator/search/schedule.ts'
 import { play, type Run, search } from '../simulator/search/search.ts'
 import { SCENARIOS } from './scenarios.ts'
 
-const USAGE = `npm run test:schedules -- [protocol or scenario ...] [--faults N] [--threads N]
-npm run test:schedules -- scenario --replay SCHEDULE
+const USAGE = `npm run test:fault-schedules -- [protocol or scenario ...] [--faults N] [--threads N]
+npm run test:fault-schedules -- scenario --replay SCHEDULE
 
 ${SCENARIOS.map(({ name, faults }) => `${name.padEnd(32)} up to ${faults}`).join('\n')}`
 
@@ -48,7 +48,7 @@ function wholeNumber(flag: string, text: string | undefined): number | undefined
 }
 
 function transcriptOf({ name }: Scenario, { transcript, schedule }: Run): string {
-  return `\n${transcript.text()}\n\nReplay: npm run test:schedules -- ${name} --replay ${formatSchedule(schedule)}\n`
+  return `\n${transcript.text()}\n\nReplay: npm run test:fault-schedules -- ${name} --replay ${formatSchedule(schedule)}\n`
 }
 
 async function searchNext(): Promise<void> {

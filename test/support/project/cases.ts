@@ -1,6 +1,6 @@
 /**
  * Problems that users of similar systems have reported. Each title says what a correct system does. At least one test
- * proves each case, and names it: `it('title', proves('stored-by-retry'), …)`. `test:all` writes the outcome to
+ * proves each case, and names it: `it('title', proves('stored-by-retry'), …)`. `test:source` writes the outcome to
  * `.vitest/cases.md` and fails if a case has no passing test.
  */
 const TITLES = {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
-/** `npm run test:recipes` follows the recipes and release steps of CONTRIBUTING.md, in a copy of this repository. */
+/** `npm run test:contributing` follows the recipes and release steps of CONTRIBUTING.md, in a copy of this repository. */
 
 const folder = await mkdtemp(join(tmpdir(), 'outbox-recipes-'))
 try {

@@ -10,7 +10,7 @@ import { writeFiles } from '../deploy/pages.ts'
 import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
 /**
- * `npm run test:rebuild` types the steps of SECURITY.md that replace a bundled package, and installs the result over the
+ * `npm run test:patch-bundled` types the steps of SECURITY.md that replace a bundled package, and installs the result over the
  * original package. Any version other than the locked one can stand in for a fix. It leaves out `npm test` and the deployment.
  */
 
