@@ -142,6 +142,13 @@ it('the changelog begins with the current version, or with the coming one', asyn
   if (date !== 'Unreleased') expect(version, 'Add the section to CHANGELOG.md').toBe(manifest.version)
 })
 
+it('no page links to a numbered step of the changelog, whose number the next release reuses', async () => {
+  expect(
+    await linesLike('{*.md,docs/**/*.md,examples/README.md,examples/*/README.md}', /CHANGELOG\.md#\d+-[a-z]/),
+    'Give the instruction in place, or link to the changelog as a whole',
+  ).toEqual([])
+})
+
 it('package-lock.json contains no registry URLs', async () => {
   const places = (await read('package-lock.json')).matchAll(/"resolved": "(.*)"/g)
   expect(

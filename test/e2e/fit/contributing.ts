@@ -50,7 +50,7 @@ async function prepareRelease(guide: string): Promise<void> {
   assert.deepEqual(firstScreen.match(/https:\/\/\w+\.github\.io[^)]*/g), ['https://example.github.io/dynamodb-outbox/'])
   assert.match(await readFile(join(folder, 'examples/minimal/package.json'), 'utf8'), /"dynamodb-outbox": "\^1\.2\.3"/)
   assert.doesNotMatch(await readFile(join(folder, '.github/ISSUE_TEMPLATE/config.yml'), 'utf8'), /OWNER/)
-  assert.doesNotMatch(await readFile(join(folder, 'CHANGELOG.md'), 'utf8'), /None of these versions/)
+  assert.doesNotMatch(await readFile(join(folder, 'CHANGELOG.md'), 'utf8'), /not in the npm registry/)
   console.log('The first release: works as printed')
 }
 
