@@ -15,8 +15,8 @@ const WEIGHTS: readonly (readonly [RegExp, number])[] = [
     /\/reference\/(?!guarantees|limits|errors|performance|permissions)|\/(runbook|upgrading|restore|lost-events|maturity|SECURITY)\./,
     0.85,
   ],
-  // Introductions to a topic that has its own page
-  [/-events\.html#(keep-events-in-order|keep-order-behind-a-dead-letter|call-external-apis)$/, 0.85],
+  // An introduction to a topic that has its own page
+  [/-events\.html#call-external-apis$/, 0.85],
   // What most users need
   [
     /\/(concepts|write-events|handle-events|external-apis|ordering|rate-limits|timers|recipes|testing|fan-out|status|dead-letters)\./,

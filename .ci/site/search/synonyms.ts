@@ -52,7 +52,8 @@ export const SYNONYMS: Readonly<Record<string, string>> = {
   'partial batch': 'whole batch, entire batch, batch processor, ReportBatchItemFailures',
   error: 'exception',
   fail: 'failure, throw',
-  permanent: 'unrecoverable, fatal, non retryable, not retry, no retry, stop retrying, without retrying, give up',
+  permanent:
+    'unrecoverable, fatal, non retryable, not retry, no retry, skip retry, stop retrying, without retrying, give up',
   retryLater: 'snooze, requeue, nack, postpone, move to delayed, retry after, put back, 429',
   'dead letter': 'dlq, deadletter, failed job, failed message, failed event, exhausted',
   redrive:

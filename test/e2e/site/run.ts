@@ -24,7 +24,7 @@ const SEARCHES = {
   'dead letter': 'docs/operate/dead-letters.html',
   rename: 'docs/guides/changes.html#rename-a-handler',
   'delay a message for more than 15 minutes': 'docs/guides/timers.html',
-  'skip retries for a permanent error': 'docs/guides/handle-events.html#skip-retries',
+  'skip retries for a permanent error': 'docs/guides/handle-events.html#stop-retries',
   'How do I get a graceful shutdown?': 'docs/guides/workers.html',
   'cron jobs': 'docs/guides/recipes.html#run-a-cron-job',
   'bad release': 'docs/operate/bad-release.html',
@@ -33,7 +33,7 @@ const SEARCHES = {
   'custom serializer': 'docs/reference/event-rules.html#payload-serialization',
   liveness: 'docs/guides/workers.html#run-workers-in-production',
   // A name from another library, an unfinished word, and a typo.
-  UnrecoverableError: 'docs/guides/handle-events.html#skip-retries',
+  UnrecoverableError: 'docs/guides/handle-events.html#stop-retries',
   debou: 'docs/guides/timers.html#debounce',
   teraform: 'docs/guides/without-cdk.html#terraform',
   OUTCOME_UNKNOWN: 'docs/reference/errors.html',
