@@ -167,3 +167,55 @@ it('a rename that is deployed with the upgrade repeats nothing that the last rel
   expect(shop.done).toEqual(['book finished', 'mail finished', 'book retrying', 'mail retrying'])
   expect(await shop.listed()).toEqual([])
 })
+
+/** The changelog's steps "Deploy" and "If you roll back". */
+it('a group that the last release holds for a renamed handler is released after the upgrade, and stays in order in a rollback', async () => {
+  const api = await loadLastRelease()
+  const current = await load('main', 'src/index.ts', 'src/consumer/index.ts')
+  const names = ['book-load', 'mail']
+  const shop = openWiredShop({ api, names: ['book', 'mail'], handler: { maxAttempts: 1 } })
+  shop.failOnly('book 1')
+  await shop.order([1, 2], 'g')
+  shop.skip(HOUR)
+  shop.deploy({ api, names })
+  await shop.order([3], 'g')
+  await shop.run(HOUR)
+
+  shop.deploy({ api: current, names })
+  shop.failOnly('book-load 4')
+  const release = 'redrive --handler c/book --as c/book-load'
+  expect((await typeIn(shop, 'status')).words).toContain(release)
+  expect((await typeIn(shop, `${release} --yes`)).code).toBe(0)
+  await shop.order([4, 5], 'g')
+  await shop.run(HOUR)
+
+  shop.deploy({ api, names })
+  shop.fix()
+  await shop.order([6], 'g')
+  expect((await typeIn(shop, 'redrive --handler c/book-load --yes')).code).toBe(0)
+  await shop.run(HOUR)
+
+  for (const name of names)
+    expect(shop.done.filter((run) => run.startsWith(name))).toEqual([1, 2, 3, 4, 5, 6].map((n) => `${name} ${n}`))
+  expect(await shop.listed()).toEqual([])
+})
+
+it('`search` shows a dead letter that the last release has moved to one part of a split, and a replay runs the other part', async () => {
+  const api = await load(LAST_RELEASE, 'src/index.ts', 'src/consumer/index.ts', 'src/ops/index.ts')
+  const names = ['pack', 'label']
+  const shop = openWiredShop({ api, names: ['ship'], handler: { maxAttempts: 1 } })
+  shop.failOnly('ship 1')
+  const [id] = await shop.order([1])
+  shop.deploy({ api, names })
+  await shop.order([2])
+  await shop.run(HOUR)
+  await api.redrive(shop.system, { ...ANN, select: { handler: 'c/ship' }, as: 'c/pack' })
+  await shop.run(HOUR)
+  shop.deploy({ api: await load('main', 'src/index.ts', 'src/consumer/index.ts'), names })
+
+  const { events } = JSON.parse((await typeIn(shop, 'search --source shop --scan --json')).out)
+  expect(events[0].handlers).toContainEqual(expect.objectContaining({ name: 'c/ship', state: 'moved' }))
+  expect((await typeIn(shop, `replay ${id} --handler c/label --missing --force --scan --yes`)).code).toBe(0)
+  await shop.run(HOUR)
+  expect(shop.done.toSorted()).toEqual(['label 1', 'label 2', 'pack 1', 'pack 2'])
+})
