@@ -4,10 +4,12 @@ import { redrive } from '../../../src/ops/index.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { writePage } from './open-page.ts'
+import { describeTestsOf, writePage } from './open-page.ts'
 import { failProvider, hang, UNCERTAIN } from './provider-outage.ts'
 
 const PAGE = 'docs/guides/external-apis.md'
+
+await describeTestsOf(PAGE, ['charge-card.test.mts'])
 
 describe.each(UNCERTAIN)('the payment sample, if each charge ends in a %s,', (fault) => {
   async function chargeDuring(outageMs: number) {
