@@ -44,8 +44,8 @@ export function withFunctions(
   functions: readonly IFunction[],
   mappings: readonly IEventSourceMapping[],
 ): Grant {
-  // Skip these permissions if the grantee is the role of one of the functions. A function depends on its role's policy,
-  // so referencing the function in that policy would be a circular dependency.
+  // Leave out these permissions if the grantee is the role of one of the functions. A function depends on its role's
+  // policy, so referencing the function in that policy would be a circular dependency.
   const runsAsGrantee = (handler: IFunction): boolean =>
     withinPolicyLimits(handler).grantPrincipal === withinPolicyLimits(grantee).grantPrincipal
   if (functions.some(runsAsGrantee)) return grant

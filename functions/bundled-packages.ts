@@ -16,7 +16,7 @@ export function groupByPackage(files: readonly string[]): ReadonlyMap<string, re
  * Returns a `package-lock.json` that lists this package and those that `files` belong to, because vulnerability
  * scanners cannot recognize packages inside a bundle.
  *
- * The project's own lock file marks them as `dev`, which scanners skip. The root has no name, or they would report it
+ * The project's own lock file marks them as `dev`, which scanners ignore. The root has no name, or they would report it
  * as another package.
  */
 export async function renderLockFile(files: readonly string[]): Promise<string> {

@@ -11,7 +11,7 @@ import { type Consumer as NamedConsumer, namesOfTable, withNamesakes } from './n
 /*
  * A *gap* is a misconfiguration that would otherwise show only after deployment. `findGaps` has the checks, and knows
  * nothing of the CDK. This file describes the app's constructs to it as plain facts (`KnownConsumer`), and adds each gap
- * to its consumer's construct as an annotation. `findGaps` skips a check whose facts are missing, so two calls can
+ * to its consumer's construct as an annotation. `findGaps` leaves out a check whose facts are missing, so two calls can
  * share the work:
  *
  *   once for each   the facts are about                             a typical gap

@@ -32,7 +32,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
   const mapping = new EventSourceMapping(scope, id, {
     target,
     eventSourceArn: streamArn,
-    // LATEST would skip records that are written while the mapping is created or updated.
+    // LATEST would pass over records that are written while the mapping is created or updated.
     startingPosition: StartingPosition.TRIM_HORIZON,
     // A large batch size lets the relay send full SQS batches during a backlog. It adds no latency, because Lambda does
     // not wait for a batch to fill.
@@ -43,8 +43,8 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     parallelizationFactor: 1,
     reportBatchItemFailures: true,
     bisectBatchOnError: true,
-    // The relay fails a batch only if it can make no progress at all. After ten retries, Lambda skips the batch and
-    // moves on to newer records. The sweeper then sends the skipped events.
+    // The relay fails a batch only if it can make no progress at all. After ten retries, Lambda passes over the batch
+    // and moves on to newer records. The sweeper then sends those events.
     retryAttempts: 10,
     // Let Lambda drop old records before the stream's 24-hour retention ends, so that they show up in the
     // `DroppedEventCount` metric.

@@ -176,6 +176,14 @@ export function errorName(error: unknown): string {
   return typeof name === 'string' && NAME.test(name) ? name : 'Error'
 }
 
+/**
+ * Whether IAM has denied a request. `code` is an error's name, or the code of one statement in a batch. The codes of a
+ * denied KMS key, such as `KmsAccessDenied`, do not count.
+ */
+export function isAccessDenied(code: string): boolean {
+  return code.startsWith('AccessDenied')
+}
+
 /** The maximum size of a stored failure reason, in UTF-8 bytes. */
 const MAX_REASON_BYTES = 512
 

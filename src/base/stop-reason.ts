@@ -1,4 +1,4 @@
-/* The reason of a dead letter whose handler has not run, because other names have had the event. */
+/* The reason of a dead letter whose handler has not run, because its rivals have had the event. */
 
 /** STORED FORMAT: `finisherInReason` reads this text in reasons that can be older than every ledger row of their event. */
 const HAS_FINISHED = ' has finished this event'

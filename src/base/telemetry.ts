@@ -117,7 +117,7 @@ export const METRICS = {
   // Metrics of a consumer
   /** Events that a handler has finished. */
   handled: { name: 'Handled', unit: 'Count' },
-  /** Deliveries that were skipped because the handler had finished the event before. */
+  /** Deliveries that were dropped because the handler had finished the event before. */
   duplicatesSuppressed: { name: 'DuplicatesSuppressed', unit: 'Count' },
   /** Deliveries that were postponed without using up a retry attempt. */
   deferred: { name: 'Deferred', unit: 'Count' },
@@ -137,7 +137,7 @@ export const METRICS = {
   claimLost: { name: 'ClaimLost', unit: 'Count' },
   /** Events that were copied to the dead-letter queue, once for each handler. */
   deadLettered: { name: 'DeadLettered', unit: 'Count' },
-  /** Deliveries that were skipped because the event is already a dead letter for this handler. */
+  /** Deliveries that were dropped because the event is already a dead letter for this handler. */
   deadSuppressed: { name: 'DeadSuppressed', unit: 'Count' },
   /** Handlers that threw after their `ctx.commit` had succeeded. The event still counts as handled. */
   thrownAfterCommit: { name: 'ThrownAfterCommit', unit: 'Count' },

@@ -24,7 +24,7 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
     if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
       throw usageError(`There is no file ${file}. Check --env-file.`)
 
-    // dotenv skips each line that sets no variable.
+    // dotenv ignores each line that sets no variable.
     const variables = parse(readTextFile(file, ['empty', 'fence']))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))

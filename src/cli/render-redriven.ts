@@ -31,7 +31,7 @@ export function describeVerdict(
   const parts = [
     `${lettersText(done + planned, counts, countParked(taken))} ${word}`,
     kept > 0 && `${kept - countRepeats(stayed)} kept`,
-    discarded > 0 && `${discarded} left under the old name`,
+    discarded > 0 && `${discarded} left under the former name`,
     left > 0 && `${left} ${leftWord}`,
     cleared !== undefined && `${pluralize(cleared, 'copy', 'copies')} of resolved ones deleted`,
     aborted && 'stopped before the end',
@@ -90,7 +90,7 @@ export function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
 }
 
 /**
- * Describes the events that matched the selection but that `discard` skipped, because they are not dead letters (for
+ * Describes the events that matched the selection but that `discard` left out, because they are not dead letters (for
  * example, they are still being retried). Also names the flag that would discard them too.
  */
 export function notDiscardedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {

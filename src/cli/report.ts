@@ -2,7 +2,7 @@ import { LOGS_INSIGHTS } from '../deployment/logs-advice.ts'
 import { BEFORE_SEPARATOR, fullCommand } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
 import { unicodeEscape } from '../ops/printable.ts'
-import { mergeAlike, type WithSkippedChecks } from '../ops/unchecked.ts'
+import { mergeAlike, type WithUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
 
@@ -28,7 +28,7 @@ export type Layout = {
   readonly hasSeparator?: boolean
 }
 
-/** A piece of text output. Strings are word-wrapped as paragraphs, and falsy values are skipped. */
+/** A piece of text output. Strings are word-wrapped as paragraphs, and falsy values are ignored. */
 export type Block = string | false | 0 | undefined | readonly Block[] | ((layout: Layout) => string)
 
 /** Prints a command's result. With `--json`, stdout gets only the JSON document, and hints go to stderr. */
@@ -117,7 +117,7 @@ export function entries(head: readonly string[], all: readonly TextEntry[]): Blo
   return ({ width }) => renderEntries(head, all, width)
 }
 
-export function notChecked({ unchecked = [] }: WithSkippedChecks): Block {
+export function notChecked({ unchecked = [] }: WithUnchecked): Block {
   return mergeAlike(unchecked).map((what) => `Not checked: ${what}.`)
 }
 

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../base/members.ts'
 import type { Tally } from '../ops/tally.ts'
-import { undefinedIfEmpty, type WithSkippedChecks } from '../ops/unchecked.ts'
+import { undefinedIfEmpty, type WithUnchecked } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Block, indented, printToStderr, verbatim } from './report.ts'
 
@@ -31,7 +31,7 @@ export function describeTarget(target: TargetSystem, tally: Tally): Block {
 }
 
 /**
- * Warns about each consumer that the command skipped because it may belong to another outbox. The flag that would
+ * Warns about each consumer that the command left out because it may belong to another outbox. The flag that would
  * include that consumer is printed without line wrapping, so that it can be copied.
  */
 export function describeLeftAlone({ leftAlone }: TargetSystem): Block {
@@ -42,21 +42,21 @@ export function describeLeftAlone({ leftAlone }: TargetSystem): Block {
 }
 
 /**
- * Adds the outbox and Region that the command worked on to its `--json` result. Consumers that were skipped because
+ * Adds the outbox and Region that the command worked on to its `--json` result. Consumers that were left out because
  * they might belong to another outbox are added to `unchecked`, so that scripts can tell that the result is incomplete.
  */
 export function withTarget(result: object, target: TargetSystem, tally: Tally): object {
   const left = target.leftAlone.map(
     ({ name, flag }) => `consumer ${name}: it may belong to another outbox. To include it, add ${flag}`,
   )
-  const { unchecked: own = [] }: WithSkippedChecks = result
+  const { unchecked: own = [] }: WithUnchecked = result
   const unchecked = undefinedIfEmpty([...own, ...left])
   return { ...result, ...omitUndefined({ unchecked }), target: { ...target, counts: tally.counts() } }
 }
 
 /**
- * Returns true if a `consumer/handler` name refers to a consumer that the CLI skips because it might belong to another
- * outbox. Ignores case, because the consumer `shipping` may be listed under its CDK construct id `Shipping`.
+ * Returns true if a `consumer/handler` name refers to a consumer that the CLI leaves out because it might belong to
+ * another outbox. Ignores case, because the consumer `shipping` may be listed under its CDK construct id `Shipping`.
  */
 export function isLeftAlone({ leftAlone }: TargetSystem, handler: string): boolean {
   return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())

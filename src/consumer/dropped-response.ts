@@ -64,7 +64,7 @@ export function createResponder(consumer: string): Responder {
   }
 }
 
-/** Deletes no finished message, because the error skips the wrapper's later steps, which may need that message. */
+/** Deletes no finished message, because the error bypasses the wrapper's later steps, which may need that message. */
 async function failBatch(queue: ConsumerQueue, all: readonly Message[], kept: readonly Message[]): Promise<never> {
   const finished = all
     .filter((message) => !kept.includes(message))

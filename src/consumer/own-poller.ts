@@ -15,9 +15,9 @@ const CONCURRENT_BATCHES =
 /**
  * The warning to log when a user's own SQS poller delivers an event that is already a dead letter. The message may be a
  * redrive, which only a message attribute tells apart from a duplicate. If the poller does not request attributes, the
- * consumer skips the redrive.
+ * consumer drops the redrive.
  */
-export const SKIPPED_DEAD_LETTER = `a message was skipped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
+export const DROPPED_DEAD_LETTER = `a message was dropped because its event is a dead letter; if it was redriven, ${ASK_FOR_MESSAGE_ATTRIBUTES}`
 
 function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
   const { attributes, messageAttributes } = envelope.sqs ?? {}
@@ -36,7 +36,7 @@ function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
 
   if (!messageAttributes || Object.values(messageAttributes).some((attribute) => !attribute?.dataType))
     mistakes.push(
-      `a record has no readable messageAttributes, so redriven and replayed events are skipped; ${ASK_FOR_MESSAGE_ATTRIBUTES}`,
+      `a record has no readable messageAttributes, so redriven and replayed events are dropped; ${ASK_FOR_MESSAGE_ATTRIBUTES}`,
     )
 
   return mistakes

@@ -50,8 +50,8 @@ export function isLastDelivery(retention: Retention, message: Delivery['message'
 
 /** Replaces a handler's call with a dead letter if this is the message's last delivery, and its group is too slow. */
 export function jobBeforeExpiry(retention: Retention, { message, groupState }: Delivery, job: Job): Job {
-  const skipsCall = job.kind === 'run' && groupState.isTooSlow && isLastDelivery(retention, message)
-  return skipsCall ? earlyDeadLetterJob(job, EXPIRING) : job
+  const isBypassed = job.kind === 'run' && groupState.isTooSlow && isLastDelivery(retention, message)
+  return isBypassed ? earlyDeadLetterJob(job, EXPIRING) : job
 }
 
 /**
@@ -77,7 +77,7 @@ const HUNG_MS = 1000
  * If a handler hangs on an event that SQS is about to expire, the consumer dead-letters further such events without
  * calling the handler. It does so for this multiple of the hung call's duration: 10 minutes after a 30-second hang.
  */
-const SKIP_FACTOR = 20
+const BYPASS_FACTOR = 20
 
 const EXPIRING = 'the event waited so long that SQS was about to delete it'
 
@@ -85,7 +85,7 @@ const EXPIRING = 'the event waited so long that SQS was about to delete it'
  * For each consumer, maps the name of a handler that has hung to the time until which it is bypassed. Until then,
  * events that SQS is about to expire are dead-lettered without calling that handler.
  */
-const skipping = new WeakMap<Registry, Map<string, number>>()
+const bypassed = new WeakMap<Registry, Map<string, number>>()
 
 /**
  * Whether an earlier delivery has run the event, but was probably cut short. A handler can hang after its commit, and
@@ -113,7 +113,7 @@ export async function runBeforeRetention(
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
 
   const begun = clock.now()
-  if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
+  if (isExpiring(dependencies, message) && begun < (bypassed.get(registry)?.get(name) ?? 0)) return giveUp()
 
   // Before the handler runs, check whether the message is still within its retention period:
   // - If it is, and it expires during the call, this process has the last copy and must dead-letter it.
@@ -135,9 +135,9 @@ export async function runBeforeRetention(
   if (isDueAtOnce && timeLeft(dependencies, message) > ranMs) return outcome
 
   if (ranMs >= HUNG_MS) {
-    const skippedUntil = skipping.get(registry) ?? new Map<string, number>()
-    skippedUntil.set(name, now + ranMs * SKIP_FACTOR)
-    skipping.set(registry, skippedUntil)
+    const bypassedUntil = bypassed.get(registry) ?? new Map<string, number>()
+    bypassedUntil.set(name, now + ranMs * BYPASS_FACTOR)
+    bypassed.set(registry, bypassedUntil)
   }
   return giveUp()
 }

@@ -24,7 +24,7 @@ export function createMappingGuard(): Guard {
     hasWarned = true
 
     if (kept.length === 0) return
-    // If a delete fails, SQS redelivers that message, and the consumer skips it as a duplicate.
+    // If a delete fails, SQS redelivers that message, and the consumer drops it as a duplicate.
     await deleteMessages(
       queue,
       all.filter((message) => !kept.includes(message)),

@@ -1,7 +1,7 @@
 import { withNonEnumerable } from '../base/hidden-members.ts'
 
 /** A global symbol, because the CDK and the CLI may have loaded another copy of this package than the consumer. */
-export const DEFAULT_CLIENT: symbol = Symbol.for('dynamodb-outbox.default-client')
+const DEFAULT_CLIENT: symbol = Symbol.for('dynamodb-outbox.default-client')
 
 export function markDefaultClient(ledger: object): void {
   withNonEnumerable(ledger, { [DEFAULT_CLIENT]: (given: unknown): boolean => given === ledger })

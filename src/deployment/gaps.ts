@@ -3,8 +3,8 @@ import { usesDefaultClient } from './default-ledger.ts'
 
 /*
  * Finds misconfigurations ("gaps") that work locally, but fail or behave differently once deployed. The CDK constructs,
- * the `template` and `dev` commands and the test kit all call `findGaps` with what they know about the app. It skips
- * any check for which the caller lacks the information.
+ * the `template` and `dev` commands and the test kit all call `findGaps` with what they know about the app. It leaves
+ * out any check for which the caller lacks the information.
  */
 
 export type KnownConsumer = OwnParts & {

@@ -1,6 +1,6 @@
 import { dynamoReason } from '../aws/unusable-key.ts'
 import { type Clock, nextImmediate } from '../base/clock.ts'
-import { errorName } from '../base/errors.ts'
+import { errorName, isAccessDenied } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
@@ -12,11 +12,13 @@ import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
 /**
- * The errors after which the relay retries marking a row as relayed, this time without the optional attribute `sent`.
+ * Whether the relay retries marking a row as relayed after this error, this time without the optional attribute `sent`.
  * That attribute records when and where the event was sent. It may have made the item too large, needed unsupported
  * syntax, or been denied by an IAM policy.
  */
-const INVALID = /^(?:Validation(?:Error|Exception)|AccessDenied)/
+const mayBeDueToSent = (reason: string): boolean =>
+  /^Validation(?:Error|Exception)/.test(reason) || isAccessDenied(reason)
+
 const WITHOUT_SENT =
   'DynamoDB refused to store where events were sent; they are delivered, but `verify` cannot follow them'
 
@@ -111,7 +113,7 @@ export function createMarker(options: MarkerOptions): Marker {
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
     // statements had been rejected.
     const refuseAll = (error: unknown): readonly MarkAnswer[] => {
-      if (!INVALID.test(dynamoReason(error))) throw error
+      if (!mayBeDueToSent(dynamoReason(error))) throw error
       for (const n of marks.keys()) reasons.set(n, errorName(error))
       return marks.map(() => 'failed')
     }
@@ -119,7 +121,7 @@ export function createMarker(options: MarkerOptions): Marker {
     const answers = [...(await first.catch(refuseAll))]
 
     const refused = marks.flatMap(({ sent: _, ...plain }, n) =>
-      answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
+      answers[n] === 'failed' && mayBeDueToSent(reasons.get(n) ?? '') ? [{ plain, n }] : [],
     )
     if (refused.length > 0) {
       // Retry without the attribute `sent`, which only records when and where the event was sent. A row that cannot be

@@ -135,8 +135,8 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  * Keeps sending a group's rows to the healthy destinations while another destination is failing. The rows stay pending,
  * and each records which destinations have accepted it.
  *
- * An undeliverable row is skipped. It becomes a dead letter later, once no earlier row is pending. A blocking row stops
- * the sending, and the function then returns false.
+ * An undeliverable row is left out. It becomes a dead letter later, once no earlier row is pending. A blocking row
+ * stops the sending, and the function then returns false.
  */
 async function sendAhead(
   run: DispatchRun,
@@ -180,7 +180,7 @@ function openRow(run: DispatchRun, sendState: SendState, parsed: ParsedRow): Ope
   const answers = new Map<string, DeliveryResult>()
   switch (parsed.kind) {
     case 'unreadable':
-    case 'skipped':
+    case 'left-out':
       return undefined
     case 'settled':
       sendState.settled.add(keyText(parsed.key))
@@ -322,8 +322,8 @@ function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: Deliver
  * Marks a row as dead, after waiting for the earlier rows to be marked as relayed. Returns true if the write succeeded,
  * or if another process had already changed the row.
  *
- * The row records which destinations accepted it, so that a redrive skips them. The dead letter is logged as an error,
- * because an operator has to resolve it.
+ * The row records which destinations accepted it, so that a redrive leaves them out. The dead letter is logged as an
+ * error, because an operator has to resolve it.
  */
 async function deadLetterInOrder(
   run: DispatchRun,

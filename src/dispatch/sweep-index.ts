@@ -120,8 +120,8 @@ export function indexedEvent({ type, due, ...key }: IndexEntry): Pick<PendingRow
  * ungrouped events and groups. If one row of a group is old enough, the sweeper sends the whole group, including its
  * newer rows.
  *
- * `seen` holds the keys of the ungrouped rows that this sweep has already selected. This function skips those rows, and
- * adds the newly selected ones to `seen`.
+ * `seen` holds the keys of the ungrouped rows that this sweep has already selected. This function leaves out those
+ * rows, and adds the newly selected ones to `seen`.
  */
 export function planSweep(entries: readonly IndexEntry[], now: number, seen: Set<string>): SweepWork {
   const due = entries.filter((entry) => isDueAt(entry.due, now))

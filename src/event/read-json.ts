@@ -34,7 +34,7 @@ export const NOT_JSON = { ok: false, reason: 'the body is not JSON' } as const
 const TOO_DEEP = { ok: false, reason: `the body is nested more than ${MAX_DEPTH} levels deep` } as const
 
 /**
- * A quick test for JSON numbers that JavaScript may round. Most messages have none, and can skip the second, exact
+ * A quick test for JSON numbers that JavaScript may round. Most messages have none, and do not need the second, exact
  * parse.
  */
 const LONG_NUMBER = /(?:^|[:,[\s])-?(?:[\d.]{16}|[\d.]{1,15}e[+-]?\d{3})/i

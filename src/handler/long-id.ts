@@ -8,7 +8,7 @@ import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
  * What the ledger knows about an event under the longer id (`source/id`). `done`: the handler has finished the event.
  * `begun`: the handler has started under that id, so retries must use it too to derive the same `ctx.idempotencyKey`.
  */
-type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | LedgerUnavailable
+type LongIdRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | LedgerUnavailable
 
 /**
  * Checks whether a handler has started or finished an event under the ledger id `source/id`. Some stored rows have that
@@ -18,7 +18,7 @@ export async function readByLongId(
   ledger: Ledger,
   { source, id, life = 0 }: Event,
   request: ClaimRequest,
-): Promise<FormerRow | undefined> {
+): Promise<LongIdRow | undefined> {
   const long = uniqueId({ source, id })
   // `request.round` is normally `life` plus a count (`roundFrom`), but the row under the long id counts from 0. A
   // duplicate would then look like a later round, and run again. So ask as a first delivery, unless the round is the

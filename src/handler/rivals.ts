@@ -14,7 +14,7 @@ import {
   wasHandled,
 } from '../ledger/format/state.ts'
 import type { VersionWatch } from '../ledger/manifests/dynamo-versions.ts'
-import { heirsOf, rivalsByVersion } from '../ledger/manifests/version-list.ts'
+import { otherNewNamesOf, rivalsByVersion } from '../ledger/manifests/version-list.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { retryAfterOutage, retryUntilDeadline } from './result/ledger-writes.ts'
 import { keysOfRivals, type RivalRow, rivalRows } from './rival-rows.ts'
@@ -79,8 +79,11 @@ export async function checkRivals(dependencies: AttemptDependencies, task: Task,
   if (fenced === 'changed') return { status: 'wait', due: clock.now() + CONTENDED_MS }
   if ('status' in fenced) return fenced
 
-  const replaced = fenced.map(({ name }) => name)
-  return { status: 'run', abandoned: { rows: fenced, heirs: heirsOf(replaced, list, versions.own, handler) } }
+  const formerNames = fenced.map(({ name }) => name)
+  return {
+    status: 'run',
+    abandoned: { rows: fenced, otherNewNames: otherNewNamesOf(formerNames, list, versions.own, handler) },
+  }
 }
 
 /** Rule 1. */
@@ -161,7 +164,7 @@ function decide(facts: Facts): RivalVerdict | Replace {
   const complete = findComplete(facts, finished, unfinished)
   if (complete !== undefined) return { status: 'skip', rivals: whoDidTheWork(complete, rows) }
 
-  // A worker's `redrive --as` has no message, so it writes the new name into the old name's row.
+  // A worker's `redrive --as` has no message, so it writes the new name into the former name's row.
   const isAllowed = isRedrivenAfterStop(task, claim) || rows.some((row) => isGivenUp(row) && row.movedTo === claim.name)
   const isRefusedReplay = task.job.isUnseen === true && finished.length > 0
   if (!isAllowed) return { status: 'stop', reason: stopReason(begun, finished), isRefusedReplay }

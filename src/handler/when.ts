@@ -9,7 +9,7 @@ import type { Attempt, AttemptDependencies } from './task/task.ts'
  * Evaluates the handler's `when` filter. Returns undefined if the handler should run, `declined` if the filter returns
  * false, and a failure if it throws.
  *
- * If the handler has already committed a `next` cursor, the filter is skipped. A `false` at that point would mark a
+ * If the handler has already committed a `next` cursor, the filter is not called. A `false` at that point would mark a
  * half-finished event as handled.
  */
 export async function evaluateWhen(

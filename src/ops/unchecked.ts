@@ -1,13 +1,13 @@
-import { errorName } from '../base/errors.ts'
+import { errorName, isAccessDenied } from '../base/errors.ts'
 
 /**
- * Collects the checks that an operation had to skip, each as "what: why". They are returned in the result's `unchecked`
- * field.
+ * Collects the checks that an operation had to leave out, each as "what: why". They are returned in the result's
+ * `unchecked` field.
  */
-export type SkippedChecks = Set<string>
+export type Unchecked = Set<string>
 
-export type WithSkippedChecks = {
-  /** What could not be checked, and why. Absent if nothing was skipped. */
+export type WithUnchecked = {
+  /** What could not be checked, and why. Absent if nothing was left out. */
   readonly unchecked?: readonly string[]
 }
 
@@ -25,9 +25,9 @@ export class DeniedRead extends Error {
   }
 }
 
-/** Whether IAM has denied a request that the operation may skip. */
+/** Whether IAM has denied a request that the operation may leave out. */
 export function isDenied(error: unknown): boolean {
-  return errorName(error).startsWith('AccessDenied') && !(error instanceof DeniedRead)
+  return isAccessDenied(errorName(error)) && !(error instanceof DeniedRead)
 }
 
 /** Ignores the failure of a read, unless the operation must stop for it. */
@@ -39,7 +39,7 @@ export function ignoreUnlessRequired(error: unknown): undefined {
 export async function ifAllowed<Result>(
   read: Promise<Result>,
   what: string,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<Result | undefined> {
   try {
     return await read

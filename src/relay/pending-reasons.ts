@@ -8,8 +8,8 @@ import type { InsertedRow } from './stream-record.ts'
 /** Says why a row is pending, given the destinations that still need it or an earlier row of its group. */
 export function pendingReasonOf(run: RelayRun, heldBack: ReadonlySet<string>): PendingReason {
   // Once all breakers are open, the run ends without trying its remaining rows.
-  const wasSkipped = heldBack.size === 0 && run.senders.every((sender) => sender.facts().isTripped)
-  const faults = run.senders.filter(({ name }) => wasSkipped || heldBack.has(name)).map(({ facts }) => facts().fault)
+  const wasNotTried = heldBack.size === 0 && run.senders.every((sender) => sender.facts().isTripped)
+  const faults = run.senders.filter(({ name }) => wasNotTried || heldBack.has(name)).map(({ facts }) => facts().fault)
   if (faults.includes('brief') && !faults.includes('slow')) return 'brief-fault'
   return heldBack.size > 0 ? 'unsent' : 'other'
 }

@@ -63,7 +63,7 @@ function readInserts(run: RelayRun, records: readonly StreamRecord[], now: numbe
   for (const record of records) {
     const insert = readRecord(record, { regions: run.regions, now })
     if (insert.kind === 'unreadable') unreadable += 1
-    else if (insert.kind !== 'skip') inserts.set(keyText(insert.key), insert)
+    else if (insert.kind !== 'ignored') inserts.set(keyText(insert.key), insert)
   }
 
   if (unreadable > 0) {

@@ -80,18 +80,18 @@ export type InsertedRow = {
 type ParsedRecord =
   | InsertedRow
   /** Nothing to do: the record is not an INSERT, or its row is not a pending row that this relay is responsible for. */
-  | { readonly kind: 'skip' }
+  | { readonly kind: 'ignored' }
   /** An insert whose key cannot be read. */
   | { readonly kind: 'unreadable' }
 
 /**
- * Parses a stream record. Skips everything except INSERTs of pending rows that were written in one of `regions`. Never
- * throws, even for a malformed record.
+ * Parses a stream record. Ignores everything except INSERTs of pending rows that were written in one of `regions`.
+ * Never throws, even for a malformed record.
  */
 export function readRecord(record: StreamRecord, at: { regions: RegionFilter; now: number }): ParsedRecord {
   // `null` also counts as missing, because the caller may use plain JavaScript.
   const change = record?.dynamodb ?? undefined
-  if (record?.eventName !== 'INSERT' || change === undefined) return { kind: 'skip' }
+  if (record?.eventName !== 'INSERT' || change === undefined) return { kind: 'ignored' }
 
   const image = change.NewImage ?? undefined
   const key = keyOf(change.Keys) ?? keyOf(image)
@@ -106,7 +106,7 @@ export function readRecord(record: StreamRecord, at: { regions: RegionFilter; no
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
 
   const parsed = parseRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
-  if (parsed.kind === 'settled' || parsed.kind === 'skipped' || parsed.kind === 'elsewhere') return { kind: 'skip' }
+  if (parsed.kind === 'settled' || parsed.kind === 'left-out' || parsed.kind === 'elsewhere') return { kind: 'ignored' }
 
   // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
   // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.

@@ -26,7 +26,7 @@ export async function readGroupEnd(
   tableName: string,
   pk: string,
 ): Promise<GroupEnd | undefined> {
-  // Usually the first row is the newest event. Rows that other programs put under the group's key are skipped.
+  // Usually the first row is the newest event. Rows that other programs put under the group's key are ignored.
   let after: string | undefined
   for (let page = 0; page < MAX_PAGES; page++) {
     const { Items = [] } = await send(new QueryCommand(newestQuery(tableName, pk, after)))

@@ -14,17 +14,17 @@ export type ExpectedRow = RowKey & {
    */
   readonly shard?: string | undefined
   /**
-   * The event `id` that the row must still have. `null` requires that it has no `id`. `undefined` skips the check, for
+   * The event `id` that the row must still have. `null` requires that it has no `id`. `undefined` omits the check, for
    * a malformed row whose `id` is not a string.
    */
   readonly storedId?: string | null | undefined
   /**
    * The Region that the row must still have. Normally a changed `id` reveals that replication from another Region has
-   * overwritten the row. So the Region is checked only for a row without an `id`. Undefined skips the check.
+   * overwritten the row. So the Region is checked only for a row without an `id`. Undefined omits the check.
    */
   readonly region?: string | undefined
   /**
-   * The redrive count that the row must still have. Undefined skips the check, for a malformed row whose `redrives` is
+   * The redrive count that the row must still have. Undefined omits the check, for a malformed row whose `redrives` is
    * not a number.
    */
   readonly redrives?: number | undefined

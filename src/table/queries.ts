@@ -125,7 +125,7 @@ export function indexQuery(
 }
 
 /** Builds the query for all entries in one shard of the GSI `pending`. */
-export function shardQuery(tableName: string, shard: string): QueryCommandInput {
+function shardQuery(tableName: string, shard: string): QueryCommandInput {
   return {
     TableName: tableName,
     IndexName: PENDING_INDEX,

@@ -89,10 +89,10 @@ export type ParsedRow =
   /** The row is relayed, dead or canceled. `holds` is set for a worker if the group's next row must wait for it. */
   | { readonly kind: 'settled'; readonly key: RowKey; readonly holds?: true }
   /**
-   * The row is skipped because it is still scheduled, or because it uses the other delivery mode: a relay skips rows
-   * for workers, and a worker skips rows for the relay.
+   * The row is ignored because it is still scheduled, or because it uses the other delivery mode: a relay ignores rows
+   * for workers, and a worker ignores rows for the relay.
    */
-  | { readonly kind: 'skipped'; readonly key: RowKey }
+  | { readonly kind: 'left-out'; readonly key: RowKey }
   /** The row has the format of a newer version of this package. It stays pending. */
   | { readonly kind: 'newer'; readonly key: RowKey }
   /** The row was written in another Region, whose relay is responsible for sending it. */
@@ -128,7 +128,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
   const state = rowState(shard)
   if (taker === 'worker' && isHolding(image)) return { kind: 'settled', key, holds: true }
   if (shard === undefined || state === 'relayed' || state === 'dead') return { kind: 'settled', key }
-  if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'skipped', key }
+  if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'left-out', key }
 
   const region = textOf(image['region'])
   if (region !== undefined && !regions.has(region)) return { kind: 'elsewhere', key }

@@ -1,3 +1,4 @@
+import { pluralize } from '../base/words.ts'
 import { rowKey } from '../table/row.ts'
 import { timerRowKey } from '../table/timer-row.ts'
 import { type Call, type Draft, groupOf } from './call.ts'
@@ -80,6 +81,6 @@ function describeRoom(call: Call): string {
   while (room > 0 && !fits(room)) room -= 1
   if (room === 0) return ''
 
-  const each = writesEach === 0 ? '' : `, with ${writesEach} ${writesEach === 1 ? 'write' : 'writes'} each`
-  return `, so ${isPage ? 'a page' : 'it'} has room for ${room} such ${room === 1 ? 'event' : 'events'}${each}`
+  const each = writesEach === 0 ? '' : `, with ${pluralize(writesEach, 'write')} each`
+  return `, so ${isPage ? 'a page' : 'it'} has room for ${pluralize(room, 'such event')}${each}`
 }

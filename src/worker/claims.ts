@@ -1,7 +1,7 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
 import { dynamoReason } from '../aws/unusable-key.ts'
 import type { Backoff } from '../base/backoff.ts'
-import { failureReason } from '../base/errors.ts'
+import { failureReason, isAccessDenied } from '../base/errors.ts'
 import { checkShortName } from '../base/handler-names.ts'
 import { checkOptions, checkRange, invalidSetting } from '../base/options.ts'
 import { checkBackoff, RANGES } from '../base/retry-options.ts'
@@ -109,9 +109,10 @@ const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
 /** A visit begins one row before the last claimed one, and claims at most one row of a group. */
 const FIRST_ROWS = 3
-/** The errors that waiting cannot cure: a missing table or index, a denial, or wrong credentials. */
+/** The errors that waiting cannot cure: a missing table or index, or wrong credentials. */
 const PERMANENT =
-  /^(?:ResourceNotFound|Validation|AccessDenied|UnrecognizedClient|InvalidSignature|IncompleteSignature|MissingAuthenticationToken)/
+  /^(?:ResourceNotFound|Validation|UnrecognizedClient|InvalidSignature|IncompleteSignature|MissingAuthenticationToken)/
+const isPermanent = (reason: string): boolean => PERMANENT.test(reason) || isAccessDenied(reason)
 
 /**
  * Creates a claimer, with which your own loop claims events from the outbox table and acknowledges them. Attempts,
@@ -244,7 +245,8 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       waiting = result.status === 'waits' ? row : undefined
       return result
     }
-    // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
+    // A group can start with many finished events. Passing over them must not use up the leases of the events found so
+    // far.
     const isWanted = (): boolean => search.found.length > 0
 
     await table.beginVisit(run, work, { handle, isWanted, firstRows: FIRST_ROWS }).handled
@@ -339,7 +341,7 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
         // their leases would expire, and the ledger would take that for a crash.
-        if (found.length === 0 && PERMANENT.test(dynamoReason(error)) && !isClockSkew(error)) throw error
+        if (found.length === 0 && isPermanent(dynamoReason(error)) && !isClockSkew(error)) throw error
         table.logger.warn('events could not be read', { reason: dynamoReason(error) })
       }
 

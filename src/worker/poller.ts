@@ -56,7 +56,7 @@ export type Poller = {
    * would rarely find other work. The newest work is then preferred. Never rejects.
    */
   readonly poll: (run: DispatchRun, isMostlyStalled: boolean, backlogs?: Backlogs) => Promise<Poll>
-  /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
+  /** Yields the work of all shards, from their first page to their last. Logs and leaves out a shard that fails. */
   readonly scanAll: (run: DispatchRun) => AsyncGenerator<WorkUnit>
 }
 

@@ -15,7 +15,7 @@ import { firstRowOf, type WorkUnit, workName } from './stalls.ts'
  * When does this process return to work that has to wait? Besides writing the row's `due`, it remembers two things.
  * "When a row is visited next" in docs/internals/workers.md gives the reasons.
  *
- * `skipped` holds work back. A poll skips work if any of these applies (`isPostponed`):
+ * `postponed` holds work back. A poll leaves out work if any of these applies (`isPostponed`):
  *
  *   1. The `due` of its first row is so far ahead that the wait is firm (`isFirm`).
  *   2. This process has just made it wait (`until`). That holds it back for at most `SHORT_WAIT_MS`.
@@ -35,13 +35,13 @@ const LONGEST_WAIT_MS = 300_000
 /** How long a reservation lasts unless it is renewed. A shorter lease shortens it too. */
 const RESERVATION_MS = 30_000
 const MAX_KEPT = 1000
-const MAX_SKIPPED = 100_000
+const MAX_POSTPONED = 100_000
 const CONCURRENT_WRITES = 25
 
 type ScheduledRow = ExpectedRow & { readonly id: string }
 
 /** `sk` is the row that waits. `laterRowsUntil` is 0 unless that row has a group, and its wait is firm. */
-type Skip = { readonly until: number; readonly sk: string; readonly laterRowsUntil: number }
+type Postponement = { readonly until: number; readonly sk: string; readonly laterRowsUntil: number }
 
 /** `unwritten` is set if the entry's `due` is known only to this process. */
 type CachedEntry = { readonly entry: IndexEntry; readonly unwritten?: ScheduledRow }
@@ -78,7 +78,7 @@ export type Schedule = {
   /** Call this every `renewEveryMs` while the reserved row waits. */
   readonly renewReservation: (row: PendingRow) => Promise<unknown>
   readonly renewEveryMs: number
-  /** Whether polls should skip this work for now. */
+  /** Whether polls should leave out this work for now. */
   readonly isPostponed: (work: WorkUnit) => boolean
   /** Forgets that a row or its group has to wait. */
   readonly resume: (key: RowKey) => void
@@ -94,28 +94,28 @@ type ScheduleOptions = {
 
 export function createSchedule({ store, budget, clock, logger, leaseMs }: ScheduleOptions): Schedule {
   const reservationMs = Math.min(leaseMs, RESERVATION_MS)
-  const skipped = new Map<string, Skip>()
+  const postponed = new Map<string, Postponement>()
   const kept = new Map<string, CachedEntry>()
 
   /** A wait of more than two leases cannot be another process's claim, which might end at any moment. */
   const isFirm = (due: number): boolean => due > clock.now() + 2 * leaseMs
 
-  const skip = (row: RowKey, due: number): void => {
+  const holdBack = (row: RowKey, due: number): void => {
     const now = clock.now()
-    for (const [name, { until, laterRowsUntil }] of skipped) {
-      if (Math.max(until, laterRowsUntil) > now && skipped.size < MAX_SKIPPED) break
-      skipped.delete(name)
+    for (const [name, { until, laterRowsUntil }] of postponed) {
+      if (Math.max(until, laterRowsUntil) > now && postponed.size < MAX_POSTPONED) break
+      postponed.delete(name)
     }
 
     const laterRowsUntil = isOrderedKey(row) && isFirm(due) ? Math.min(due, now + LONGEST_WAIT_MS) : 0
-    skipped.delete(workName(row))
-    skipped.set(workName(row), { until: Math.min(due, now + SHORT_WAIT_MS), sk: row.sk, laterRowsUntil })
+    postponed.delete(workName(row))
+    postponed.set(workName(row), { until: Math.min(due, now + SHORT_WAIT_MS), sk: row.sk, laterRowsUntil })
   }
 
   const keep = (one: CachedEntry): void => {
     const name = workName(one.entry)
     // Do not keep a group that is in a firm wait. The entry's old `due` could end that wait early.
-    const waitsLong = (skipped.get(name)?.laterRowsUntil ?? 0) > clock.now()
+    const waitsLong = (postponed.get(name)?.laterRowsUntil ?? 0) > clock.now()
     if (!kept.has(name) && kept.size < MAX_KEPT && !waitsLong) kept.set(name, one)
   }
 
@@ -132,7 +132,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
 
   return {
     wait: async (row, { due, write: when }) => {
-      skip(row, due)
+      holdBack(row, due)
       if (when === 'never') return true
       if (when === 'at-shutdown' && kept.size < MAX_KEPT) {
         const { pk, sk, id } = row
@@ -146,7 +146,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
     take: (key) => {
       const taken = kept.get(workName(key))
       kept.delete(workName(key))
-      skipped.delete(workName(key))
+      postponed.delete(workName(key))
       return (reached) => {
         if (taken === undefined) return
         keep(reached && reached.sk > taken.entry.sk ? { entry: { ...taken.entry, sk: reached.sk } } : taken)
@@ -160,7 +160,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       // A reservation postpones `due`. If several processes have read the same `due`, only one of them can change it.
       const until = clock.now() + reservationMs
       if (isDueAt(row.due ?? 0, clock.now()) && (await write(row, until, exactDue(row))) !== 'stale') return true
-      skip(row, until)
+      holdBack(row, until)
       return false
     },
     renewReservation: (row) => write(row, clock.now() + reservationMs),
@@ -170,11 +170,11 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       const first = firstRowOf(work)
       if (!isDueAt(first.due, now) && isFirm(first.due)) return true
 
-      const { until = 0, sk = '', laterRowsUntil = 0 } = skipped.get(workName(first)) ?? {}
+      const { until = 0, sk = '', laterRowsUntil = 0 } = postponed.get(workName(first)) ?? {}
       if (until > now) return true
       return laterRowsUntil > now && (first.sk > sk || !isDueAt(first.due, now))
     },
-    resume: (key) => void skipped.delete(workName(key)),
+    resume: (key) => void postponed.delete(workName(key)),
   }
 }
 

@@ -49,7 +49,7 @@ export function doctorCommand(io: Io): Command {
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const tied = entry.consumers.filter(({ untied }) => untied === undefined)
       const notes = [...routes.notes, ...splitLedgerNotes(tied), ...mixedVersionNotes(versions)]
-      printToStderr(io, [describeScope(entry), routes.skipped])
+      printToStderr(io, [describeScope(entry), routes.unchecked])
 
       const result = {
         findings: shown,

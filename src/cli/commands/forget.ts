@@ -73,9 +73,9 @@ export function forgetCommand(io: Io): Command {
       ]
 
       if (yes) {
-        // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
-        // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
-        // --with-consumer.
+        // The CLI leaves out consumers that might belong to another outbox (`leftAlone`), and such a consumer may still
+        // have the data. So report success only if no consumer was left out, or if the operator chose the consumers
+        // with --with-consumer.
         const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
         const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
         const none = io.signal.aborted
@@ -125,7 +125,7 @@ export function forgetCommand(io: Io): Command {
     )
     .option(
       '--undelivered',
-      'also erase events that are not finished, or only queued. Your consumers then skip them, unless a message arrives within 5 seconds of being sent',
+      'also erase events that are not finished, or only queued. Your consumers then drop them, unless a message arrives within 5 seconds of being sent',
     )
   return addConfirmOptions(command)
 }

@@ -9,7 +9,7 @@ import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
-import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../../ops/unchecked.ts'
+import { type Unchecked, undefinedIfEmpty, type WithUnchecked } from '../../ops/unchecked.ts'
 import { consumerOf } from '../../ops/wiring/consumer-of.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
 import { resolveDevName } from '../dev-names.ts'
@@ -42,8 +42,8 @@ export function pauseCommand(io: Io): Command {
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
 
       const isKnown = consumerOf(system, { name }) !== undefined
-      // Refuse to pause a consumer that the CLI has skipped because it might belong to another outbox. `pause` does not
-      // know that consumer, so it would store the pause in the ledger tables of all the other consumers instead.
+      // Refuse to pause a consumer that the CLI has left out because it might belong to another outbox. `pause` does
+      // not know that consumer, so it would store the pause in the ledger tables of all the other consumers instead.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
 
@@ -122,9 +122,9 @@ async function countOpen(
   system: OutboxSystem,
   name: string,
   pauses: readonly PauseState[],
-): Promise<{ readonly tally: Tally; readonly open: WithSkippedChecks }> {
+): Promise<{ readonly tally: Tally; readonly open: WithUnchecked }> {
   const tally = createTally()
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   try {
     const { handlers, planned = [] } = await readFailures(
       checkSystem('pause', system),
@@ -144,11 +144,11 @@ async function countOpen(
 }
 
 /**
- * Checks the consumers that the CLI skipped because they might belong to another outbox. Returns true if their ledger
+ * Checks the consumers that the CLI left out because they might belong to another outbox. Returns true if their ledger
  * tables hold a pause for `name`.
  *
- * If those tables cannot be read, for example because IAM denies it, it assumes a pause whenever `name` belongs to a
- * skipped consumer.
+ * If those tables cannot be read, for example because IAM denies it, it assumes a pause whenever `name` belongs to
+ * such a consumer.
  */
 async function isPausedElsewhere(system: OutboxSystem, target: TargetSystem, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)

@@ -19,8 +19,8 @@ export async function readFinalState({ aws: { outboxTable, ledgerTable }, docume
 
   const events = (await scan(outboxTable)).flatMap((row): StoredEvent[] => {
     const decoded = decodeBody(String(row['body']))
-    // Skip the `order.unpaid` timers, which cancel unpaid orders. The audit checks those timers separately, by counting
-    // the order items that have a `canceled` attribute.
+    // Leave out the `order.unpaid` timers, which cancel unpaid orders. The audit checks those timers separately, by
+    // counting the order items that have a `canceled` attribute.
     if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
     return [{ event: decoded.event, created: realTimeOf(Number(row['created'])), relayed: row['shard'] === undefined }]
   })

@@ -28,7 +28,7 @@ export type DemoSettings = {
  * ledger.
  */
 const { dynamo, sqs, outboxTable, ledgerTable } = connectLocalAws()
-const { clock, follow, skipBackoff } = createChildClock()
+const { clock, follow, withoutBackoff } = createChildClock()
 const { shopTable, queueUrl, deadLetterQueueUrl, killAfterMail } = JSON.parse(
   process.env['SHOP_DEMO'] ?? '',
 ) as DemoSettings
@@ -63,7 +63,7 @@ const consumer = createConsumer({
   clock,
   logger: quiet,
   ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
-  queue: skipBackoff(createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl })),
+  queue: withoutBackoff(createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl })),
   outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
 })
 

@@ -1,13 +1,13 @@
 import { type Clock, repeatInBackground, systemClock } from '../../base/clock.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
-import { type SkippingClock, skippingClock } from '../../testing/clocks.ts'
+import { type AdvancingClock, advancingClock } from '../../testing/clocks.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import type { ProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { LambdaHandler, SqsEvent } from '../../testing/lambda-events.ts'
 
 const TICK_MS = 10
-const SKIP_MS = 1000
+const STEP_MS = 1000
 
 /** What a child process receives: its event, and how far the demo's clock is ahead of real time. */
 type TimedEvent<Event> = { readonly event: Event; readonly aheadMs: number }
@@ -20,14 +20,15 @@ export type FastForward = {
 }
 
 /**
- * Skips the demo's waits, such as ten minutes of backoff, until `ended` aborts. A clock that always runs fast would also
- * shorten every timeout, which a busy machine cannot meet. So this one skips only while no request or child process is
- * at work.
+ * Advances the clock through the demo's waits, such as ten minutes of backoff, until `ended` aborts.
+ * A clock that always runs fast would also
+ * shorten every timeout, which a busy machine cannot meet. So this one advances only while no request or child process
+ * is at work.
  */
 export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>, ended: AbortSignal): FastForward {
-  const clock = aws.clock as SkippingClock
+  const clock = aws.clock as AdvancingClock
   const aheadMs = (): number => clock.now() - systemClock.now()
-  const skips: { readonly to: number; readonly aheadMs: number }[] = []
+  const steps: { readonly to: number; readonly aheadMs: number }[] = []
   let working = 0
 
   const inRealTime =
@@ -46,8 +47,8 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
 
   repeatInBackground(TICK_MS, () => {
     if (working === 0) {
-      clock.skipTo(clock.now() + SKIP_MS)
-      skips.push({ to: clock.now(), aheadMs: aheadMs() })
+      clock.advanceTo(clock.now() + STEP_MS)
+      steps.push({ to: clock.now(), aheadMs: aheadMs() })
     }
     return !ended.aborted
   })
@@ -63,7 +64,7 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
 
   return {
     include: (code) => ({ ...code, createRunner: (scale, env) => timed(code.createRunner(scale, env)) }),
-    realTimeOf: (time) => time - (skips.findLast(({ to }) => to <= time)?.aheadMs ?? 0),
+    realTimeOf: (time) => time - (steps.findLast(({ to }) => to <= time)?.aheadMs ?? 0),
   }
 }
 
@@ -72,16 +73,16 @@ type ChildClock = {
   /** Wraps a consumer, so that `clock` is set to the parent's time before each invocation. */
   readonly follow: (consumer: LambdaHandler<SqsEvent>) => LambdaHandler<TimedEvent<SqsEvent>>
   /**
-   * Wraps a queue, so that `clock` skips the backoff after a failed visibility change. While SQS is down, a consumer
-   * retries that request for 30 seconds, and the parent skips nothing until the invocation ends.
+   * Wraps a queue, so that `clock` advances through the backoff after a failed visibility change. While SQS is down, a
+   * consumer retries that request for 30 seconds, and the parent does not advance until the invocation ends.
    */
-  readonly skipBackoff: (queue: ConsumerQueue) => ConsumerQueue
+  readonly withoutBackoff: (queue: ConsumerQueue) => ConsumerQueue
 }
 
 export function createChildClock(): ChildClock {
   let offsetMs = 0
   let hasSqsFailed = false
-  const clock = skippingClock({ ...systemClock, now: () => systemClock.now() + offsetMs })
+  const clock = advancingClock({ ...systemClock, now: () => systemClock.now() + offsetMs })
 
   const setOffset = (ms: number): void => {
     offsetMs = ms
@@ -92,7 +93,7 @@ export function createChildClock(): ChildClock {
   return {
     clock: {
       ...clock,
-      // A sleep with a signal runs beside other work, as a timeout does, so it is never skipped.
+      // A sleep with a signal runs beside other work, as a timeout does, so it is never cut short.
       sleep: async (ms, signal) => (hasSqsFailed && !signal ? setOffset(offsetMs + ms) : clock.sleep(ms, signal)),
     },
     follow:
@@ -101,7 +102,7 @@ export function createChildClock(): ChildClock {
         setOffset(aheadMs)
         return consumer(event, context)
       },
-    skipBackoff: (queue) => ({
+    withoutBackoff: (queue) => ({
       ...queue,
       setVisibility: async (queueArn, entries) => {
         const outcomes = await queue.setVisibility(queueArn, entries)

@@ -80,7 +80,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const refused = { pk: `BLOCKED#${idAt(orders, 0.3)}` }
   await documentClient.put({ TableName: SHOP_TABLE, Item: refused })
 
-  say(`Placing ${orders.length} orders on local emulators. Simulated time skips the waits.`)
+  say(`Placing ${orders.length} orders on local emulators. A simulated clock advances through the waits.`)
   say('DynamoDB Streams records are dropped, duplicated and reordered, and the consumer is killed several times.')
   await placeAll(shop, orders, say)
   say('All orders are placed. Waiting for the retries. One mail keeps failing, and goes to the dead-letter queue.')
@@ -92,7 +92,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   await redrive(shop.system, { select: { all: true }, by: 'demo' })
   await waitWhileMoving(aws.idle, progress)
 
-  say('Skipping ahead 15 minutes, so that timers cancel the unpaid orders.')
+  say('Advancing the clock by 15 minutes, so that timers cancel the unpaid orders.')
   while (await waitWhileMoving(aws.skipToNextEvent, progress));
 
   say('Running `verify`, which checks every event in the outbox against the idempotency ledger.')
@@ -131,7 +131,7 @@ async function placeAll(
         .catch(() => {})
         .then(() => aws.setSqsOutage(false))
     }
-    // The clock skips nothing while producers write, so the outage would otherwise outlast them.
+    // The clock does not advance while producers write, so the outage would otherwise outlast them.
     if (n >= orders.length * 0.6) await outage
     if (order.orderId === idAt(orders, 0.8)) repeatInBackground(10, () => !ended.aborted && consumer.kill() === 0)
 
@@ -147,7 +147,7 @@ async function placeAll(
 
 /**
  * Retries a write that fails with `TRANSACTION_BUSY`, as after repeated transaction conflicts. The outbox already
- * retries those for 5 seconds, but the demo's clock can skip most of that time.
+ * retries those for 5 seconds, but the demo's clock can advance through most of that time.
  */
 async function withRetries(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
   try {

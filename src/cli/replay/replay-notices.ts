@@ -12,12 +12,12 @@ import {
   type TtlHorizon,
 } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { type Rename, renamesSince } from '../../ops/wiring/renames.ts'
+import { formerNamesSince, type RivalPair } from '../../ops/wiring/renames.ts'
 import type { WiredConsumer } from '../../ops/wiring/wiring.ts'
 import type { Io } from '../io.ts'
 import { type Block, printToStderr } from '../report.ts'
 import { describeReplayGaps, emptyPeriodNotice } from './render-gaps.ts'
-import { MISSING_SKIPS } from './replay-report.ts'
+import { MISSING_LEAVES_OUT } from './replay-report.ts'
 import { IDS_IN_COMMAND } from './send-discarded.ts'
 
 type ReplayNotices = {
@@ -28,7 +28,7 @@ type ReplayNotices = {
   readonly continuation: readonly Block[]
   readonly isPeriodEmpty: boolean
   readonly hasMissing: () => boolean
-  /** With `--missing`: the first events that were skipped as discarded. */
+  /** With `--missing`: the first events that were left out as discarded. */
   readonly discarded: readonly DiscardedEvent[]
   /** After a replay without a period: since when it has sent the events, if older ones have expired. */
   readonly coverage: readonly Block[]
@@ -57,7 +57,7 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
     if (emptyPeriod) return say(emptyPeriod)
 
     // `--missing` keeps the events that a former name has handled.
-    if (!missing) say(findRenames(consumer, request).map((rename) => renameNotice(rename, request)))
+    if (!missing) say(findFormerNames(consumer, request).map((rename) => renameNotice(rename, request)))
     if (events !== undefined) return
 
     say(await readContinuationNotice(system, request), continuation)
@@ -73,7 +73,7 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
 
   const onChosen: ReplayObserver['onChosen'] = (handlers) => {
     const isFinished = handlers.some(({ hasFinished }) => hasFinished)
-    if (isFinished && !seen.finished && missing && !withEvents) say(MISSING_SKIPS)
+    if (isFinished && !seen.finished && missing && !withEvents) say(MISSING_LEAVES_OUT)
 
     seen.finished ||= isFinished
     seen.missing ||= handlers.some(({ isMissing }) => isMissing)
@@ -100,13 +100,13 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
 }
 
 /** The ledger no longer has the events from before its retention, so an older rename makes no difference. */
-function findRenames(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly Rename[] {
+function findFormerNames(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly RivalPair[] {
   const keepMs = (consumer.lastRun?.keepSeconds ?? 0) * 1000
   const since = Math.max(from, consumer.ledger.clock.now() - keepMs)
-  return [...new Set(handlers)].flatMap((name) => renamesSince(consumer, name, since))
+  return [...new Set(handlers)].flatMap((name) => formerNamesSince(consumer, name, since))
 }
 
-function renameNotice({ name, other: former }: Rename, { events }: ReplayOptions): string {
+function renameNotice({ name, other: former }: RivalPair, { events }: ReplayOptions): string {
   const cure = events === undefined ? 'set --from to the end of that deployment' : 'take them off the list'
   return `! ${name} may be the new name of ${former}. Events that ${former} has handled count as new, so a replay repeats their calls with new idempotency keys, and writes their follow-up events again. If that does harm, ${cure}.`
 }

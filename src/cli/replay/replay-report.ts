@@ -106,7 +106,7 @@ export function repeatWarning(repeated: number, hasMissing: boolean): string {
 }
 
 /** `--missing` also resends an event whose replay has begun, although the handler had finished it before. */
-export const MISSING_SKIPS =
+export const MISSING_LEAVES_OUT =
   '! Some of these events were finished before an earlier replay. If that one had --with-events, this one needs it too.'
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
@@ -138,7 +138,7 @@ function notesOn({ resumed, notTaken = 0, otherTypes }: ObservedSummary): readon
     notTaken > 0 &&
       `Not counted: ${pluralize(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     otherTypes &&
-      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
+      `Left out, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
   ]
 }
 

@@ -11,7 +11,7 @@ export const IDS_IN_COMMAND = 20
 const START = 'To send the discarded events, start with this dry run:'
 
 /**
- * Suggests the command that sends the discarded events which `--missing` has skipped. It adds `--out-of-order` only to
+ * Suggests the command that sends the discarded events which `--missing` has left out. It adds `--out-of-order` only to
  * a list of ids, where that flag can affect no other event.
  */
 export function adviseOnDiscarded(

@@ -22,7 +22,7 @@ type Parent = {
 
 /**
  * Finds a template that nests the file `path`. Prefers one that asks SAM for the upload, and then one that seems to need it.
- * Looks in the current folder, in the file's folder, and in the one above that. Skips what it cannot read.
+ * Looks in the current folder, in the file's folder, and in the one above that. Leaves out what it cannot read.
  */
 export async function findParent(path: string): Promise<Parent | undefined> {
   let withoutCode: Parent | undefined

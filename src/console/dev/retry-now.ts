@@ -31,7 +31,7 @@ async function findObstacle(
 ): Promise<string | undefined> {
   // A new name would get the event.
   const names = await readCurrentNames(system)
-  if (isAbsent(handler, names) && !names.replaced.has(handler)) return `${handler} is no longer deployed.`
+  if (isAbsent(handler, names) && !names.newNames.has(handler)) return `${handler} is no longer deployed.`
 
   const now = system.clock.now()
   const pause = (await readPauses(system, new Set())).find(({ name }) => selectsHandler(name, handler))

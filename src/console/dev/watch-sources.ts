@@ -24,7 +24,7 @@ export type Watcher = {
 
 /**
  * Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. It gets the changed
- * files, relative to `folder`. Skips what it cannot watch, with one warning for each kind of error.
+ * files, relative to `folder`. Leaves out what it cannot watch, with one warning for each kind of error.
  */
 export function watchSources(
   folder: string,

@@ -6,7 +6,7 @@ import type { EffectTotals } from '../../ops/show/totals.ts'
 import { byAttention, needsAttention } from '../views/fold.ts'
 import { useApi } from './api-client.ts'
 import { TruncatedList } from './collapsible.tsx'
-import { Command, ErrorAlert, Name, SkippedCheckNotes, StateLabel, useAbout } from './parts.tsx'
+import { Command, ErrorAlert, Name, StateLabel, UncheckedNotes, useAbout } from './parts.tsx'
 
 /** Above this number of follow-up events, the totals are polled less often. */
 const MANY = 1000
@@ -35,7 +35,7 @@ export function FanOut({ id, refreshes }: { readonly id: string; readonly refres
       <ErrorAlert text={error.value} />
       {(data.value ?? error.value) === undefined && <p class="note">Counting …</p>}
       {totals && <Totals id={id} totals={totals} />}
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
     </section>
   )
 }

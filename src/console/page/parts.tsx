@@ -237,7 +237,7 @@ export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<
 export { nameOf }
 
 /** Lists the things that could not be checked. */
-export function SkippedCheckNotes({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
+export function UncheckedNotes({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
   return <Notes notes={mergeAlike(parts).map((part) => `Not checked: ${part}.`)} />
 }
 

@@ -1,5 +1,5 @@
-import { commandLine } from '../../ops/command-line.ts'
 import { lettersText } from '../../ops/format.ts'
+import { releaseCommand } from '../../ops/holds/release-advice.ts'
 import type { Resolved } from '../views/api.ts'
 import { postAction } from './api-client.ts'
 import { ConfirmDialog, openDialog } from './confirm-dialog.tsx'
@@ -45,6 +45,6 @@ export function SetAside({ handler, again }: SetAsideProps) {
     )
   }
 
-  if (!isDev) return <Command args={commandLine('redrive', [], { handler, 'set-aside': true })} />
+  if (!isDev) return <Command args={releaseCommand({ step: 'set-aside', handler })} />
   return <ActionButton run={dryRun}>Set aside …</ActionButton>
 }

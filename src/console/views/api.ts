@@ -16,7 +16,7 @@ import type { AbsentHandler } from '../../ops/status/absent-steps.ts'
 import type { OutboxStatus, Pulse } from '../../ops/status/status.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { DeadItem, PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
-import type { WithSkippedChecks } from '../../ops/unchecked.ts'
+import type { WithUnchecked } from '../../ops/unchecked.ts'
 import type { CommitResult } from '../../transaction/commit.ts'
 import type { RootCause } from './banner-line.ts'
 import type { HandlerResult } from './describe-state.ts'
@@ -84,7 +84,7 @@ export type DevTools = {
   readonly send: (event: NewEvent) => Promise<CommitResult>
   /** Sends a scheduled event immediately. `id` is that of its outbox row. */
   readonly sendNow: (id: string) => Promise<void>
-  /** Runs a retrying or waiting event immediately, skipping the rest of its delay. Rejects if it cannot run now. */
+  /** Runs a retrying or waiting event immediately, without the rest of its delay. Rejects if it cannot run now. */
   readonly retry: (id: string, handler?: string) => Promise<void>
   readonly system: () => DevSystem
   /** The crashes whose events have not run again since. */
@@ -162,7 +162,7 @@ export type EventKind = {
   readonly examples: readonly (PartialEventNames & Pick<EventLine, 'id' | 'timer'>)[]
 }
 
-export type EventList = WithSkippedChecks & {
+export type EventList = WithUnchecked & {
   readonly events: readonly EventLine[]
   readonly more: boolean
   /** For a search: counts of all matches by type and state, including those omitted from `events`. */
@@ -292,7 +292,7 @@ export type ApiResponses = {
   readonly event: EventDetails
   readonly totals: Pick<EventView, 'totals' | 'unchecked'>
   readonly group: GroupView
-  readonly groups: WithSkippedChecks & { readonly groups: readonly GroupRef[] }
+  readonly groups: WithUnchecked & { readonly groups: readonly GroupRef[] }
   readonly retries: Omit<RetryList, 'items'> & { readonly items: readonly ListedRetry[] }
   readonly timers: EventList
   readonly 'dead-letters': Omit<DeadLetters, 'items'> & {

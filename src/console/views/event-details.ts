@@ -19,7 +19,7 @@ import { discardMark, stateNameInOutbox } from '../../ops/state-names.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
+import { ifAllowed, type Unchecked, undefinedIfEmpty } from '../../ops/unchecked.ts'
 import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
 import type { ApiResponses, ConsoleInfo, DevFile, DevTools, EventDetails } from './api.ts'
@@ -215,7 +215,7 @@ export async function readEffectTotals(
 
   const [event, recipients] = await Promise.all([readEventById(system, view.id, view.event), readRecipients(system)])
   const counting = { recipients, findProgress: progressAmong(system, recipients), ...omitUndefined({ signal }) }
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   const totals = await ifAllowed(readTotals(system, event, counting), NO_TOTALS, unchecked)
   return omitUndefined({ totals, unchecked: undefinedIfEmpty(unchecked) })
 }

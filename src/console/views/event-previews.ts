@@ -4,7 +4,7 @@ import type { FoundEvent } from '../../ops/find/find-event.ts'
 import { stateNameInListing } from '../../ops/state-names.ts'
 import { openEntries } from '../../ops/store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
-import type { SkippedChecks } from '../../ops/unchecked.ts'
+import type { Unchecked } from '../../ops/unchecked.ts'
 import type { CountedEvent, DevTools } from './api.ts'
 import { isFailed } from './describe-state.ts'
 import { byAttention } from './fold.ts'
@@ -46,7 +46,7 @@ const MAX_OPEN = 5000
 export async function readOpenEvents(
   system: CheckedSystem,
 ): Promise<{ readonly open: readonly OpenEvent[]; readonly isWhole: boolean }> {
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   const open: OpenEvent[] = []
   let isCut = false
 

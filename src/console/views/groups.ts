@@ -5,7 +5,7 @@ import { type GroupView, hasGroup, showGroup } from '../../ops/show/show-group.t
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
+import { ifAllowed, type Unchecked, undefinedIfEmpty } from '../../ops/unchecked.ts'
 import type { ApiResponses } from './api.ts'
 
 /** Reads one page of a group's events, without their payloads. */
@@ -35,7 +35,7 @@ const MAX_SOURCES = 20
 export async function findGroups(system: CheckedSystem, text: string): Promise<ApiResponses['groups']> {
   if (text === '') return { groups: [] }
 
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   const existing = async (refs: readonly GroupRef[]): Promise<readonly GroupRef[]> => {
     const valid = refs.filter(({ source, group }) => isName(source, 'source') && isName(group))
     const found = await Promise.all(valid.map((ref) => hasGroup(system, ref, unchecked)))
@@ -58,7 +58,7 @@ export async function findGroups(system: CheckedSystem, text: string): Promise<A
  * Returns the known values of the events' `source`, such as `shop`. No complete list is stored, so they are collected
  * from the routes, from `--worker-source`, and from the first 1 MB of the outbox table.
  */
-async function knownSources(system: CheckedSystem, unchecked: SkippedChecks): Promise<readonly string[]> {
+async function knownSources(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
   const readSample = async (): Promise<readonly string[]> => {
     if (system.outboxTable === undefined) return []
     for await (const rows of scanRows(system, { index: 0, total: 1 }))

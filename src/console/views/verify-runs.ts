@@ -141,7 +141,7 @@ export function createVerifyRuns(
 }
 
 /**
- * Whether a run that was not stopped has looked at all that an earlier run did: it skipped no other part, and no event of
+ * Whether a run that was not stopped has looked at all that an earlier run did: it left out no other part, and no event of
  * the earlier run was too young for it.
  */
 function supersedes(run: VerifyRun, earlier: VerifyRun): boolean {

@@ -6,7 +6,7 @@ import {
 } from '@aws-sdk/client-eventbridge'
 import { withTimeLimit } from '../../aws/time-limit.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
-import { errorName, propertyOf } from '../../base/errors.ts'
+import { errorName, isAccessDenied, propertyOf } from '../../base/errors.ts'
 import { isText, omitUndefined } from '../../base/members.ts'
 import { checkClient, checkOptions, invalidSetting } from '../../base/options.ts'
 import {
@@ -202,7 +202,7 @@ function createBusCheck(client: EventBridgeClient, busName: string, clock: Clock
       await client.send(new DescribeEventBusCommand({ Name: busName }))
       return undefined
     } catch (error) {
-      if (mayBeForeign && errorName(error).startsWith('AccessDenied')) return undefined
+      if (mayBeForeign && isAccessDenied(errorName(error))) return undefined
       last = undefined
       return `event bus ${busName} could not be checked: ${errorName(error)}`
     }

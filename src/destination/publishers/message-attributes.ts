@@ -91,7 +91,7 @@ function numberText(value: unknown): string | undefined {
 function arrayText(value: unknown): string | undefined {
   if (typeof value === 'string') {
     const json = readJson(value)
-    // `readJson` skips a byte order mark, which is not valid JSON.
+    // `readJson` ignores a byte order mark, which is not valid JSON.
     return json.ok && isFlatArray(json.value) && !value.startsWith('\uFEFF') ? value : undefined
   }
 

@@ -180,11 +180,11 @@ function register(path: string, destination: NamedDestination, known: NamedDesti
   }
 
   const parameter = parameterOf(destination)
-  const rival = known.find((other) => parameterOf(other) === parameter)
-  if (rival !== undefined)
+  const clashing = known.find((other) => parameterOf(other) === parameter)
+  if (clashing !== undefined)
     throw invalidSetting(
       `${path}.name`,
-      `would share the parameter ${parameter} with "${rival.name}". The names must differ in a letter or digit`,
+      `would share the parameter ${parameter} with "${clashing.name}". The names must differ in a letter or digit`,
     )
 
   known.push(destination)

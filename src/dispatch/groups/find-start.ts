@@ -60,7 +60,7 @@ const SEARCH_EVERY = 23
  * backlog would block the stream shard, so the relay passes that group to another invocation through an SQS queue (the
  * hand-over queue).
  */
-export const MAX_INLINE_BACKLOG = 8
+const MAX_INLINE_BACKLOG = 8
 
 export type StartQuery = GroupLimit & {
   /** The sequence numbers of the rows to send, in ascending order. */
@@ -178,7 +178,7 @@ function isFarEnough(
  * Finds the newest row up to which the destinations in `names` have received all their events of a group. Searches back
  * as far as the sort key `from`, and returns undefined if there is no such row.
  *
- * This lets the sweeper skip ahead while one destination is down. Otherwise it would keep rereading pending rows that
+ * This lets the sweeper jump ahead while one destination is down. Otherwise it would keep rereading pending rows that
  * all healthy destinations have already received.
  */
 export async function findLastDeliveredRow(

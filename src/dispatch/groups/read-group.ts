@@ -116,8 +116,8 @@ export async function* readDownward(
 }
 
 /**
- * Checks whether a Query skipped a row of the group. Returns the missing sequence number and the index of the row after
- * it, or undefined if there is no gap.
+ * Checks whether a Query has missed a row of the group. Returns the missing sequence number and the index of the row
+ * after it, or undefined if there is no gap.
  *
  * A Query is not a snapshot: it can return row 8 of a transaction before row 7 is visible. So this function looks for
  * row 7 with a transactional read. If that read does not find it either, there is no gap: row 7 has expired, or never
@@ -150,7 +150,8 @@ export function precedingSequence(parsed: ParsedGroupRow): number {
 }
 
 /**
- * Queries one page of a group. Skips rows whose sort key is not a sequence number, because other programs wrote them.
+ * Queries one page of a group. Passes over rows whose sort key is not a sequence number, because other programs wrote
+ * them.
  */
 async function readRows(run: DispatchRun, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
@@ -175,7 +176,7 @@ export function sortKeyAfter(sk: string): string {
   return `${sk} `
 }
 
-/** Whether this relay can skip a row, because it is already relayed or dead, or is meant for a worker. */
+/** Whether this relay can pass over a row, because it is already relayed or dead, or is meant for a worker. */
 export function needsNoRelay({ kind }: Pick<ParsedGroupRow, 'kind'>): boolean {
-  return kind === 'settled' || kind === 'skipped'
+  return kind === 'settled' || kind === 'left-out'
 }

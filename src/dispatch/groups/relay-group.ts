@@ -19,7 +19,7 @@ import {
  *
  *   wanted        the row for which the start was searched
  *   group.last    the highest row that may be sent
- *   reached       the highest row that has been processed. `chunk.below` moves it past rows that were skipped
+ *   reached       the highest row that has been processed. `chunk.below` moves it past rows that were passed over
  *   chunk.next    the sort key at which the next chunk begins
  *
  * `relayUpward` is finished if it reaches `group.last`, if no row follows, or if it has reached `wanted` and a whole
@@ -148,8 +148,8 @@ async function relayUpward(
 }
 
 /**
- * Returns a function that reads the next chunk of a group. After a destination has failed, that function skips the rows
- * that all remaining destinations have already received.
+ * Returns a function that reads the next chunk of a group. After a destination has failed, that function passes over
+ * the rows that all remaining destinations have already received.
  */
 function createReader(
   run: DispatchRun,
@@ -159,10 +159,10 @@ function createReader(
   let droppedOut = 0
 
   return async (from, before) => {
-    // Normally, read the next rows. But if a destination has just failed, skip the rows that all healthy destinations
-    // already have. Only a caller that sends the whole group, such as the sweeper, skips rows.
-    // Never skip right after a redriven row. More redriven rows may follow, and a destination needs them even if it
-    // already has later events.
+    // Normally, read the next rows. But if a destination has just failed, pass over the rows that all healthy
+    // destinations already have. Only a caller that sends the whole group, such as the sweeper, passes over rows.
+    // Never jump ahead right after a redriven row. More redriven rows may follow, and a destination needs them even if
+    // it already has later events.
     if (group.reach !== 'whole' || sendState.heldBack.size === droppedOut || !isFirstRound(before))
       return readUpward(run, group, from)
 

@@ -2,8 +2,8 @@ import { type Clock, nextImmediate, SLEEP_CANCELED, systemClock } from '../../ba
 
 /**
  * Whether a timer on this clock goes unnoticed. Users' tests can set Lambda's environment variables, and also pass a
- * clock that a timer would disturb. One that skips its sleeps would jump to the deadline, and one that ignores their
- * signal would keep the timer. A test that polls the `sleepers` of a manual clock would take the timer for its
+ * clock that a timer would disturb. One that cuts its sleeps short would jump to the deadline, and one that ignores
+ * their signal would keep the timer. A test that polls the `sleepers` of a manual clock would take the timer for its
  * handler's sleep.
  */
 export async function allowsTimers(clock: Clock): Promise<boolean> {

@@ -222,7 +222,7 @@ export function hasLetter(row: LedgerRow | undefined): boolean {
 }
 
 /**
- * Whether the handler's `when` filter skipped the event. The claim that skipped it copied its fencing token to
+ * Whether the handler's `when` filter declined the event. The claim that declined it copied its fencing token to
  * `declinedBy`, so the two stop matching if a replay claims the event again. A boolean flag would not work, because a
  * claim does not clear it.
  */

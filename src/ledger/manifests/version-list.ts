@@ -80,16 +80,16 @@ export function rivalsByVersion(
     .filter((rivals) => rivals.length > 0)
 }
 
-/** Returns the other handlers of `own` that have one of the `replaced` names as a rival too, as the parts of a split do. */
-export function heirsOf(
-  replaced: readonly string[],
+/** Returns the other handlers of `own` that have one of the `formerNames` as a rival too, as the parts of a split do. */
+export function otherNewNamesOf(
+  formerNames: readonly string[],
   list: readonly ListedVersion[],
   own: Version,
   handler: HandlerOfEvent,
 ): readonly string[] {
   const rivalsOf = (name: string): readonly string[] => rivalsByVersion(list, own, { ...handler, name }).flat()
   return takersIn(own, handler.type).filter(
-    (name) => name !== handler.name && rivalsOf(name).some((rival) => replaced.includes(rival)),
+    (name) => name !== handler.name && rivalsOf(name).some((rival) => formerNames.includes(rival)),
   )
 }
 

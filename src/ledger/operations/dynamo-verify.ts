@@ -102,8 +102,8 @@ export async function readHoldHead(table: LedgerTable, hold: string): Promise<Ho
     if (typeof id !== 'string' || typeof name !== 'string') continue
 
     const [row] = await readRows(table, [{ id, name }])
-    // Skip finished events. An event that an operator has discarded stays in the group's waiting list until a consumer
-    // removes it.
+    // Leave out finished events. An event that an operator has discarded stays in the group's waiting list until a
+    // consumer removes it.
     if (isDone(row)) since = Math.max(since, row?.changed ?? 0)
     else if (row === undefined || placeInHold(row)?.position === position) return { id, name, since }
   }

@@ -115,8 +115,8 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
 }
 
 /**
- * Returns an `after` cursor for {@link listOpen} that skips the remaining events of this entry's handler in the current
- * GSI shard.
+ * Returns an `after` cursor for {@link listOpen} that leaves out the remaining events of this entry's handler in the
+ * current GSI shard.
  */
 export const cursorAfterHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
 
@@ -188,7 +188,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
     const place = String(item['openKey'])
     if (place === listedLetter || (group !== undefined && groupInSortKey(place) !== group)) return false
     const row = parseLedgerRow(item)
-    // Skip finished and expired rows. Some finished rows are still in the GSI.
+    // Leave out finished and expired rows. Some finished rows are still in the GSI.
     if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
     if (row?.letter !== undefined) listedLetter = letterSortKey(place)
     return true

@@ -8,9 +8,9 @@ import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { readFromAllLedgers } from '../store/read-event.ts'
 import { type DeadItem, rowItem } from '../stored-messages/dead-item.ts'
 import { type CheckedSystem, consumerPart, selectsHandler } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
-type SelectContext = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: SkippedChecks }
+type SelectContext = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: Unchecked }
 
 /**
  * A dead outbox row as a list item. When a worker polls the outbox, all its handlers share one outbox row per event.

@@ -14,7 +14,7 @@ import { readFromAllLedgers } from '../store/read-event.ts'
 import type { Resolution } from '../stored-messages/resolve-letters.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
 import { formerNamesOf, type NameHistory, namesOfConsumer, namesOfWorker, newNamesOf } from '../wiring/name-history.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
@@ -67,7 +67,7 @@ type Settings = {
   readonly select: Selection
   readonly as: string | undefined
   readonly force: boolean
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
 }
 
 /** The consumer that would get a dead letter. `versions` are those that have run there, or in the letter's own queue. */
@@ -137,7 +137,7 @@ export function createNameCheck(settings: Settings): NameCheck {
 }
 
 /**
- * Whether the consumer itself will look for other names, or the event is already on its way. It does not look after a
+ * Whether the consumer itself will look for rivals, or the event is already on its way. It does not look after a
  * stop for such a name, or if a command has addressed the event, which leaves its row without a version.
  */
 function isLeftToConsumer({ item }: DeadLetter, row: LedgerRow | undefined): boolean {

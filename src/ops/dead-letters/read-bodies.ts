@@ -7,7 +7,7 @@ import { readRowsWithData } from '../store/dynamo-outbox-rows.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
 /* Reads the bodies of listed dead letters in pages, so that a caller need not keep all of them in memory. */
 
@@ -20,7 +20,7 @@ type Reading = {
   readonly system: CheckedSystem
   readonly bodies: ReadonlyMap<DeadItem, BodySource>
   readonly signal: AbortSignal | undefined
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
 }
 
 /** Unpacks one body, and throws if it is damaged. */

@@ -16,7 +16,7 @@ import { rowItem } from '../stored-messages/dead-item.ts'
 import { storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { createTally, type Tally } from '../tally.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { handlerKey } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { hidesHandlers, uncertaintyText } from '../wiring/uncertainty.ts'
@@ -50,13 +50,13 @@ export type StopRun = StopRequest & {
   readonly isSelected: (entry: LedgerEntry) => boolean
   readonly counter: StopCounter
   readonly turns: TurnResetter
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
   readonly unstopped: UnstoppedHandlers
   /** The ids of the named events that a selected handler has run to the end. */
   readonly handled: Set<string>
   /** The ids of unfinished events for whose type no handler is known. */
   readonly withoutHandler: Set<string>
-  /** The ids of finished or discarded events that have no follow-up events. Later passes skip them. */
+  /** The ids of finished or discarded events that have no follow-up events. Later passes leave them out. */
   readonly settled: Set<string>
   /** The names of the handlers that have written follow-up events. */
   readonly writers: Set<string>

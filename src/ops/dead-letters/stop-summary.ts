@@ -1,8 +1,8 @@
 import { omitUndefined } from '../../base/members.ts'
 import { addOne, createTally } from '../tally.ts'
-import type { WithSkippedChecks } from '../unchecked.ts'
+import type { WithUnchecked } from '../unchecked.ts'
 
-export type DiscardRelatedSummary = WithSkippedChecks & {
+export type DiscardRelatedSummary = WithUnchecked & {
   /** The id of the event. */
   readonly id: string
   /**

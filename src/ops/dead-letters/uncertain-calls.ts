@@ -8,7 +8,7 @@ import { readFromAllLedgers } from '../store/read-event.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ignoreUnlessRequired, type SkippedChecks } from '../unchecked.ts'
+import { ignoreUnlessRequired, type Unchecked } from '../unchecked.ts'
 import { describeOldRuns, type FirstRun, findOldRuns } from './old-runs.ts'
 import { earliest, findUncertainRun, type UncertainRun } from './uncertain-runs.ts'
 
@@ -46,11 +46,11 @@ type Findings = {
 
 type Check = CallCheckOptions & {
   readonly system: CheckedSystem
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
   readonly findings: Findings
 }
 
-export function createCallCheck(system: CheckedSystem, unchecked: SkippedChecks, options: CallCheckOptions): CallCheck {
+export function createCallCheck(system: CheckedSystem, unchecked: Unchecked, options: CallCheckOptions): CallCheck {
   const findings: Findings = { uncertainRuns: new Map(), oldRuns: [] }
   const check: Check = { ...options, system, unchecked, findings }
 

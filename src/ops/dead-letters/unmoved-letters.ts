@@ -6,23 +6,23 @@ import { type NameHistory, namesOfWorker, newNamesOf } from '../wiring/name-hist
 import type { ActionRun } from './letter-run.ts'
 
 /*
- * The last step of a rename discards the old name's retries, which its new names have taken over. A dead letter that is
- * still there has not moved, so no new name has its work. That command therefore keeps it. A discard with `ids`, with
- * `parked` as for a removal, or without `retrying` drops it.
+ * The last step of a rename discards the former name's retries, which its new names have taken over. A dead letter that
+ * is still there has not moved, so no new name has its work. That command therefore keeps it. A discard with `ids`,
+ * with `parked` as for a removal, or without `retrying` drops it.
  */
 
 export async function keepUnmovedLetter(run: ActionRun, letter: DeadLetter): Promise<Resolution | undefined> {
   const { name, item } = letter
   if (!isLastStep(run) || !['dead', 'redriven'].includes(stateNameInListing(item))) return undefined
   const history = await run.names.historyOf(letter)
-  return history && keepIfReplaced(history, name, item.type ?? '')
+  return history && keepIfRenamed(history, name, item.type ?? '')
 }
 
 /** The same for a worker's dead outbox row. */
 export async function keepUnmovedRow(run: ActionRun, row: RowSummary): Promise<Resolution | undefined> {
   if (!isLastStep(run)) return undefined
   const { worker, absent } = await run.absence.ofRow(row)
-  return worker && absent.map((name) => keepIfReplaced(namesOfWorker(worker), name, row.type ?? '')).find(Boolean)
+  return worker && absent.map((name) => keepIfRenamed(namesOfWorker(worker), name, row.type ?? '')).find(Boolean)
 }
 
 function isLastStep({ action, select, retrying = false, parked }: ActionRun): boolean {
@@ -30,7 +30,7 @@ function isLastStep({ action, select, retrying = false, parked }: ActionRun): bo
   return action === 'discard' && retrying && !parked && isByHandler
 }
 
-function keepIfReplaced(history: NameHistory, name: string, type: string): Resolution | undefined {
+function keepIfRenamed(history: NameHistory, name: string, type: string): Resolution | undefined {
   const newNames = history.takersOf(type).includes(name) ? [] : newNamesOf(history, name, type)
   if (newNames.length === 0) return undefined
   return {

@@ -94,8 +94,8 @@ function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts):
 const NOT_NOTIFIED = 'You are not told when events are late or dead.'
 
 /**
- * Reports the alarms that notify no one because they have no action. Skips an alarm if another alarm on the same metric
- * does have an action.
+ * Reports the alarms that notify no one because they have no action. Leaves out an alarm if another alarm on the same
+ * metric does have an action.
  */
 function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const byMetric = Map.groupBy(alarms, ({ metric, of }) => `${metric} ${of.toSorted()}`)

@@ -24,7 +24,8 @@ const DELETES =
 const THROWS =
   'No event is lost, because the consumer throws if a message must stay. But each retry and each wait counts as an error, and Lambda polls more slowly.'
 const MAY_DELETE = `Events are lost, unless the function has ${VARIABLES.consumer} without ${VARIABLES.batchItemFailures}. Its variables were not read. \`verify\` finds lost events.`
-const SKIPS = 'Lambda does not repeat a record that has failed. The sweeper delivers its event, up to 3 minutes late.'
+const NOT_REPEATED =
+  'Lambda does not repeat a record that has failed. The sweeper delivers its event, up to 3 minutes late.'
 const BLOCKED = 'A failing batch blocks its shard. The sweeper delivers newer events, up to 3 minutes late.'
 
 /* A procedure can disable a mapping on purpose. `doctor --fix` cannot tell, so it leaves such a mapping to the operator. */
@@ -47,7 +48,7 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   const { retries = -1, maxAgeSeconds = -1, bisects, filters, encryptsFilters } = current
   const settings: readonly Setting[] = [
     enabledSetting(current, ONLY_SWEEPER, relayRisk(deployment)),
-    reportsFailuresSetting(current, SKIPS),
+    reportsFailuresSetting(current, NOT_REPEATED),
     {
       isRight: retries >= 0 && retries <= 100,
       wrong: `retries a failing batch ${retries < 0 ? 'without a limit' : `up to ${retries} times`}`,

@@ -58,7 +58,7 @@ type Step = Pick<ChainEvent, 'id' | 'depth' | 'cause' | 'writtenBy'> & { readonl
  * Yields an event and the follow-up events that its handlers wrote, depth first, with one query per event and ledger. A
  * handler that works in pages can write very many events, so those are loaded lazily.
  *
- * Ids in `seen` are skipped. `ahead` maps a parent's id to the child that is visited first.
+ * Ids in `seen` are left out. `ahead` maps a parent's id to the child that is visited first.
  */
 export async function* walkEffects(
   system: CheckedSystem,
@@ -174,12 +174,12 @@ export async function readChain(
   const ahead = await linksAhead([event, ...causes], Math.floor(pageSize / 2))
 
   const steps: Step[] = []
-  let skip = (page - 1) * pageSize
+  let onEarlierPages = (page - 1) * pageSize
   let more = false
   for await (const step of walkEffects(system, top, new Set(), ahead)) {
     more = steps.length === pageSize || signal?.aborted === true
     if (more) break
-    if (skip > 0) skip -= 1
+    if (onEarlierPages > 0) onEarlierPages -= 1
     else steps.push(step)
   }
 

@@ -8,7 +8,7 @@ import type { ProgressOptions } from '../progress.ts'
 import { readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
 import { joinLedgers, readFromAllLedgers, type StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { handlersOfType } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { ignores } from '../wiring/version-history.ts'
@@ -37,7 +37,7 @@ type Walk = ProgressOptions & {
    * their children. So include only events that have no follow-up events.
    */
   readonly settled?: ReadonlySet<string>
-  /** The ids of the events at which the traversal starts. One of them can follow from another, and is then skipped. */
+  /** The ids of the events at which the traversal starts. One of them can follow from another, and is then left out. */
   readonly roots?: ReadonlySet<string>
   /** The maximum number of follow-up events to visit. */
   readonly most?: number
@@ -160,7 +160,7 @@ async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, 
 export async function readTree(
   system: CheckedSystem,
   id: string,
-  { unchecked, ...progress }: ProgressOptions & { readonly unchecked: SkippedChecks },
+  { unchecked, ...progress }: ProgressOptions & { readonly unchecked: Unchecked },
 ): Promise<ReadonlySet<string>> {
   const [recipients, { ledgerEntries }] = await Promise.all([readRecipients(system), readFromAllLedgers(system, id)])
   for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))

@@ -26,7 +26,7 @@ type Lookup = { readonly ids: readonly string[]; event?: FoundEvent }
 const CONCURRENCY = 16
 
 /**
- * Finds many events by their whole ids, which may be pasted. Blank text is skipped. Ids that lead to no outbox row
+ * Finds many events by their whole ids, which may be pasted. Blank text is ignored. Ids that lead to no outbox row
  * share one search of that table, and those that are still unknown share one search of the DLQs.
  *
  * Throws `INVALID_SETTING` if an id fits several rows, the signal's reason, and AWS SDK errors unchanged.

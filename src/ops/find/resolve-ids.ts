@@ -5,7 +5,7 @@ import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ExpandedSelection, Selection } from '../selection.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { readTree } from './effects.ts'
 import { identifyEvent, isInLedger, type PrefixRule } from './identify-event.ts'
 import { spellingsOf, splitIds } from './pasted-id.ts'
@@ -98,7 +98,7 @@ export async function resolveCausesToRedrive(
 export async function readPastedSelection(
   system: CheckedSystem,
   select: Selection,
-  reading: ProgressOptions & { readonly unchecked: SkippedChecks },
+  reading: ProgressOptions & { readonly unchecked: Unchecked },
 ): Promise<ExpandedSelection> {
   const search = omitUndefined({ signal: reading.signal })
   const ids = select.ids && (await readPastedIds(system, select.ids, search))

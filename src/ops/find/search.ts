@@ -20,7 +20,7 @@ import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, hasLedger, knownWorkerShards, ledgers, type OutboxSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
 /* Searches the tables and DLQs for events that cannot be looked up by key. */
 
@@ -34,7 +34,7 @@ export type SearchOptions = ProgressOptions &
   }
 
 export type Search = SearchOptions & {
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
   /** Collects the names of the ledgers that were not read completely. That is normal, so it is not in `unchecked`. */
   readonly partlyRead?: Set<string>
 }
@@ -113,7 +113,7 @@ export async function searchLedgers(
 }
 
 /** Says which ledgers a search has not read completely, and how to read them. Undefined if there are none. */
-export function partlyReadText({ partlyRead, scanLedgers }: Omit<Search, 'unchecked'>): string | undefined {
+function partlyReadText({ partlyRead, scanLedgers }: Omit<Search, 'unchecked'>): string | undefined {
   if (!partlyRead?.size) return undefined
   const cure = scanLedgers ? '--scan needs dynamodb:Scan' : 'Add --scan'
   return `Not all of ${[...partlyRead].join(', ')} was searched. ${cure} to read the whole ledger.`

@@ -5,7 +5,7 @@ import { queueHash, readSent, type SentRecord } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
@@ -65,7 +65,7 @@ export function wentElsewhere(deliveries: Deliveries, consumer: WiredConsumer, {
 /**
  * Whether this consumer probably never got the event: the relay sent it only to other destinations, and nothing
  * suggests that they forward it here. SQS message counts lag, so `forget` normally warns about a recent event even if
- * the queue looks empty. It skips that warning if this returns true.
+ * the queue looks empty. It leaves out that warning if this returns true.
  */
 export function wasNotMeantFor(
   { routes, sent }: Deliveries,
@@ -115,7 +115,7 @@ export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, aft
   const { source = '', group } = event.row?.summary ?? {}
   if (group === undefined) return true
 
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   for (const handler of handlersOf(consumer)) {
     const first = await openEntries(ledger, { list: 'retrying', handler, group: { source, group } }, unchecked).next()
     if (!first.done) return false

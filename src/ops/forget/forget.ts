@@ -15,7 +15,7 @@ import { requireReads } from '../store/required-reads.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { NO_OUTBOX, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { NO_OUTBOX, undefinedIfEmpty, type WithUnchecked } from '../unchecked.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { type EraseResult, erase, eraseDigests, isUndelivered, undeliveredError } from './erase.ts'
 import { eraseCopies } from './erase-copies.ts'
@@ -76,7 +76,7 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ForgetOptions, true>
 
-export type ForgetReport = WithSkippedChecks & {
+export type ForgetReport = WithUnchecked & {
   /**
    * Whether an outbox row was found and erased. `not-found` does not prove that there is none: if the search was
    * incomplete, `remains` says so.
@@ -307,9 +307,9 @@ type Erasure = {
 }
 
 /**
- * Erases the events. An error or an abort skips the remaining steps, except for the last: a held group that has lost
- * its dead letter does not resume by itself. So errors are collected, and the first one is thrown at the end. A request
- * that the abort has cut off does not count as an error there.
+ * Erases the events. An error or an abort cancels the remaining steps, except for the last: a held group that has
+ * lost its dead letter does not resume by itself. So errors are collected, and the first one is thrown at the end. A
+ * request that the abort has cut off does not count as an error there.
  */
 async function eraseEvents(
   call: ForgetCall,

@@ -6,7 +6,7 @@ import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, consumerPart } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
 /* Lists the holds of consumers from a ledger's GSI, which can lag. Those of workers are in `worker-holds.ts`. */
 
@@ -36,7 +36,7 @@ export function listHolds(
   system: CheckedSystem,
   ledger: LedgerTable,
   range: Range,
-  unchecked: SkippedChecks = new Set(),
+  unchecked: Unchecked = new Set(),
 ): Promise<readonly ListedHold<HeldLetter>[]> {
   return holdsIn(system, ledger, openEntries(ledger, { ...range, list: 'dead' }, unchecked))
 }
@@ -48,7 +48,7 @@ export function listHolds(
 export function listHoldsAround(
   system: CheckedSystem,
   { ledger, name, event }: LedgerEntry,
-  unchecked?: SkippedChecks,
+  unchecked?: Unchecked,
 ): Promise<readonly ListedHold<HeldLetter>[]> {
   const group = event?.group === undefined ? undefined : { source: event.source, group: event.group }
   return listHolds(system, ledger, { handler: consumerPart(name), group }, unchecked)

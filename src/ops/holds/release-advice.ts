@@ -20,7 +20,7 @@ import type { CurrentNames } from '../wiring/current-names.ts'
 /** `pause` is the name of the pause that the group waits for. */
 export type PausableHold = HeldGroup & { readonly pause?: string }
 
-export const NO_NAMES: CurrentNames = { deployed: [], replaced: new Map() }
+export const NO_NAMES: CurrentNames = { deployed: [], newNames: new Map() }
 
 export type Release =
   | { readonly step: 'resume'; readonly pause: string }
@@ -39,7 +39,7 @@ export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES): R
   const [handler] = absent
   if (handler !== undefined) {
     // After a split or a merge, `redrive` keeps what must not move to that name.
-    const [as] = names.replaced.get(handler) ?? []
+    const [as] = names.newNames.get(handler) ?? []
     return as === undefined ? { step: 'set-aside', handler } : { step: 'move', handler, as }
   }
 
@@ -124,8 +124,8 @@ export function releaseAllCommand(
 }
 
 /** If no handler of its consumer is known, the consumer may only be unknown to this command, unless it was renamed. */
-export function isAbsent(handler: string, { deployed, replaced }: CurrentNames): boolean {
-  if (replaced.has(handler)) return true
+export function isAbsent(handler: string, { deployed, newNames }: CurrentNames): boolean {
+  if (newNames.has(handler)) return true
   const consumer = handler.slice(0, handler.indexOf('/') + 1)
   if (consumer === '' || isConsumerWide(handler)) return false
   return !deployed.includes(handler) && deployed.some((name) => name.startsWith(consumer))

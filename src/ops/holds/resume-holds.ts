@@ -100,16 +100,16 @@ export async function resumeHolds(
   const errors: unknown[] = []
   resumption.begin(left)
 
-  // Also resume groups whose dead letter an earlier command removed without resuming them. Skip those with an unknown
-  // consumer, because they may belong to another system that shares the ledger.
+  // Also resume groups whose dead letter an earlier command removed without resuming them. Leave out those with an
+  // unknown consumer, because they may belong to another system that shares the ledger.
   const found = await findStalled(system, named).catch((error: unknown) => void errors.push(error))
   const others = [...stalled, ...(found ?? [])].filter(({ consumer }) => consumer !== undefined)
   resumption.begin([...others, ...left])
 
-  const skipped = new Set(unremoved.filter(({ item }) => item.state === 'parked').map(holdKey))
+  const blocked = new Set(unremoved.filter(({ item }) => item.state === 'parked').map(holdKey))
   let unanswered = 0
   await forEachConcurrently(resumption.remaining(), CONCURRENCY, async (letter) => {
-    if (unanswered >= CONCURRENCY || skipped.has(holdKey(letter))) return
+    if (unanswered >= CONCURRENCY || blocked.has(holdKey(letter))) return
     try {
       resumption.finish(letter, await wakeHold(system, letter, warnings))
       unanswered = 0

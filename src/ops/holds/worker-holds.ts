@@ -9,7 +9,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { countHeldRows } from '../store/dynamo-held-rows.ts'
 import { readSummaries } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
 const CONCURRENT_GROUPS = 16
 const MAX_UNGROUPED_ROWS = 1000
@@ -36,7 +36,7 @@ export async function readRowsOfSources(
   system: CheckedSystem,
   dead: readonly RowKey[],
   sources: readonly string[],
-  unchecked?: SkippedChecks,
+  unchecked?: Unchecked,
 ): Promise<readonly RowSummary[]> {
   const own = dead.filter((key) => sources.includes(rowNames(key)?.source ?? ''))
   const keys = [...own.filter(isOrderedKey), ...own.filter((key) => !isOrderedKey(key)).slice(0, MAX_UNGROUPED_ROWS)]

@@ -9,7 +9,7 @@ import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { Deployment } from '../doctor/deployment.ts'
 import { scanLedger } from '../store/open-lists.ts'
 import { type CheckedSystem, consumerPart, ledgers } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { directRoutes, findUnrouted, isQueueOf } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
@@ -58,7 +58,7 @@ export async function readMapFacts(
   declared: DeclaredTypes = {},
   emits: DeclaredTypes = {},
 ): Promise<MapFacts & { readonly rows: readonly LedgerRow[] }> {
-  const unchecked: SkippedChecks = new Set()
+  const unchecked: Unchecked = new Set()
   const [stored, { rows, sampled }] = await Promise.all([
     readWiring(system, unchecked),
     sampleLedgers(system, unchecked),
@@ -148,7 +148,7 @@ type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
  */
 async function sampleLedgers(
   system: CheckedSystem,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<{ readonly rows: readonly SampledRow[]; readonly sampled: boolean }> {
   const rows: SampledRow[] = []
   const read = (ledger: LedgerTable): Promise<boolean> =>
@@ -184,7 +184,7 @@ function ownerOf({ consumers, others }: Wiring, row: SampledRow): WiredConsumer 
  * Reads the routes from the relay's environment variables. This is the fallback for an outbox whose sweeper has not
  * stored the routes in the table.
  */
-async function readRelayRoutes(deployment: ReadDeployment, unchecked: SkippedChecks): Promise<Wiring['routes']> {
+async function readRelayRoutes(deployment: ReadDeployment, unchecked: Unchecked): Promise<Wiring['routes']> {
   try {
     const relay = (await deployment?.())?.relay
     if (relay === undefined) unchecked.add('the routes: no sweeper has stored them, and the relay is not known')

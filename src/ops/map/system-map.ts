@@ -1,4 +1,4 @@
-import type { WithSkippedChecks } from '../unchecked.ts'
+import type { WithUnchecked } from '../unchecked.ts'
 
 export type MapHandler = {
   readonly name: string
@@ -22,7 +22,7 @@ export type MapConsumer = {
   readonly note?: string
 }
 
-export type SystemMap = WithSkippedChecks & {
+export type SystemMap = WithUnchecked & {
   /**
    * The event sources: those listed in the routes, and those of events in the ledger that no known handler wrote. An
    * empty `name` means any source, and empty `types` means all types.

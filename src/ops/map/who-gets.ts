@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../base/members.ts'
 import { describePattern, patternsInRoutes } from '../../deployment/patterns.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
-import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { undefinedIfEmpty, type WithUnchecked } from '../unchecked.ts'
 import { distinct } from './observed-links.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
 
@@ -38,7 +38,7 @@ export type Receiver = {
 }
 
 /** Describes which consumers and handlers receive each event type. */
-export type EventMap = WithSkippedChecks & {
+export type EventMap = WithUnchecked & {
   /** The `source` filter that you passed. If it is set, the map covers only events from this source. */
   readonly source?: string
   readonly types: readonly {
@@ -78,7 +78,7 @@ export type EventMap = WithSkippedChecks & {
     readonly kind: 'consumer' | 'worker' | 'unknown'
     readonly handlers: readonly { readonly name: string; readonly types: readonly string[] }[]
   }[]
-  /** True if some ledger rows were skipped or could not be read, so `writtenBy` may be incomplete. */
+  /** True if some ledger rows were left out or could not be read, so `writtenBy` may be incomplete. */
   readonly sampled: boolean
   /**
    * Warnings for the reader: consumers whose handlers or routes are unknown, and configured names that look like

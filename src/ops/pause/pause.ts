@@ -9,7 +9,7 @@ import { openEntries } from '../store/open-lists.ts'
 import { requireReads } from '../store/required-reads.ts'
 import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
+import { ifAllowed, type Unchecked, undefinedIfEmpty } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { findPauseLedgers, type KnownNames } from './find-pause-ledgers.ts'
 import { warnBeforePause } from './in-flight.ts'
@@ -121,7 +121,7 @@ export async function resume(system: OutboxSystem, options: ResumeOptions): Prom
   return { ended, pauses }
 }
 
-export async function readPauses(system: CheckedSystem, unchecked: SkippedChecks): Promise<readonly PauseState[]> {
+export async function readPauses(system: CheckedSystem, unchecked: Unchecked): Promise<readonly PauseState[]> {
   const read = async (ledger: LedgerTable): Promise<readonly PauseState[]> =>
     (await ifAllowed(
       pausesIn(system, ledger),

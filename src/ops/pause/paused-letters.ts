@@ -7,7 +7,7 @@ import type { PausableHold } from '../holds/release-advice.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, selectsHandler } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type PauseState, readPauses } from './pause.ts'
 
 /*
@@ -69,7 +69,7 @@ export function createPausedHeadLookup(system: CheckedSystem): (letter: DeadLett
 export async function markPausedHeads<Event extends FoundEvent>(
   system: CheckedSystem,
   event: Event,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<Event> {
   const mark = async (entry: LedgerEntry): Promise<LedgerEntry> => {
     const { ledger, name, id, row } = entry

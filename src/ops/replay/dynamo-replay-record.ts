@@ -56,17 +56,17 @@ type NamedReplayScope = { readonly handlers: readonly string[]; readonly marks: 
  *
  * The round is a number that identifies the replay, and a handler runs an event only once per round. Concurrent runs
  * share the record, and therefore the round. `again` restarts a finished replay. A new record takes its round and
- * end time from `former`, if that is given. A provisional record is replaced like a missing one.
+ * end time from `legacy`, if that is given. A provisional record is replaced like a missing one.
  */
 export async function beginReplay(
   system: CheckedSystem,
   { name, again, entry, command = '', named, isProvisional = false }: NewReplay,
-  former?: Pick<ReplayRecord, 'round' | 'ended'>,
+  legacy?: Pick<ReplayRecord, 'round' | 'ended'>,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
-  const { round = now, ended } = former ?? {}
+  const { round = now, ended } = legacy ?? {}
   const { by, reason = '' } = entry
-  const isUnstarted = isProvisional && former === undefined
+  const isUnstarted = isProvisional && legacy === undefined
   const set = {
     round: numberValue(round),
     ...(isUnstarted && { position: NOT_STARTED }),
@@ -98,7 +98,7 @@ export async function beginReplay(
  * Reads a replay's checkpoint record in the legacy format. A replay that was interrupted before an upgrade must resume
  * with its original id (`round`). With a new id, handlers would run the already replayed events a second time.
  */
-export async function findFormerReplay(
+export async function findLegacyReplay(
   { dynamo, outboxTable, clock }: CheckedSystem,
   name: string,
 ): Promise<ReplayRecord | undefined> {

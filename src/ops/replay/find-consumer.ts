@@ -2,7 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { type CheckedSystem, type ConsumerResources, consumerPart } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { handlersOf, knownHandlersText } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
@@ -26,7 +26,7 @@ import type { ReplayOptions } from './selection/replay-options.ts'
 export async function findConsumer(
   system: CheckedSystem,
   { consumer: into, handlers = [], type }: ReplayOptions,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<WiredConsumer> {
   const [handler = ''] = handlers
   const name = into ?? consumerPart(handler)
@@ -64,7 +64,7 @@ function listedAs(consumers: readonly ConsumerResources[], name: string, into?: 
 async function readCandidates(
   system: CheckedSystem,
   listed: ConsumerResources | undefined,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<readonly WiredConsumer[]> {
   const consumers = system.consumers.filter(
     ({ ledgerTable }) => listed === undefined || ledgerTable === listed.ledgerTable,

@@ -16,7 +16,7 @@ import { createStaleCheck } from './selection/stale-start.ts'
  * checkpoint can be saved at any moment, because each selected row up to `after` is finished or in an `open` lane:
  *
  *   1. Lanes start in the order of the scan. `runLane` adds a lane to `open` and moves `after` past it, in one step.
- *   2. `walkGroup` moves the lane's key past a row only after that row was visited or skipped. A pending row that
+ *   2. `walkGroup` moves the lane's key past a row only after that row was visited or left out. A pending row that
  *      blocks its group keeps the key where it is.
  *   3. A lane leaves `open` when it is finished. In a dry run, so does an unfinished one.
  *   4. Once all lanes of a page have ended, `scan` moves `after` to the end of that page, but never backward.
@@ -35,7 +35,7 @@ export type Position = {
 
 /**
  * The key of the next outbox row to replay. `leading` means that no row of its group has been sent yet. Rows whose TTL
- * has expired are skipped only at the start of a group, because skipping one in the middle would leave a gap.
+ * has expired are left out only at the start of a group, because leaving out one in the middle would leave a gap.
  */
 type NextRowKey = RowKey & { readonly leading?: true }
 
@@ -163,9 +163,9 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const walkGroup = async (key: NextRowKey, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
-    // A replay normally skips rows with an expired TTL at the start of a group. Newer rows may already be deleted, so
-    // rerunning the old ones could leave outdated data. `replay --missing` never reruns a handled event, so it need not
-    // skip any.
+    // A replay normally leaves out rows with an expired TTL at the start of a group. Newer rows may already be deleted,
+    // so rerunning the old ones could leave outdated data. `replay --missing` never reruns a handled event, so it need
+    // not leave out any.
     let leading = key.leading === true && !missing
 
     for await (const [image, readAt] of rowsOf(key, scanned)) {
@@ -179,7 +179,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       else return false
 
       // A row that the relay has not sent yet blocks the replay of the rest of its group, to keep the order. `replay
-      // --missing` just skips such a row, because the relay will still deliver it.
+      // --missing` just leaves out such a row, because the relay will still deliver it.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
 

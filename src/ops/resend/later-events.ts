@@ -9,7 +9,7 @@ import { identityOf, isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { continues } from '../wiring/holding.ts'
-import { formerNames } from '../wiring/renames.ts'
+import { possibleFormerNames } from '../wiring/renames.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { QueueContents } from './queued-since.ts'
@@ -164,7 +164,7 @@ function runsFirst({ consumer, command, queue }: Context, later: LaterEvent, han
   if (isDone(own) && !isSkipped(own)) return wasHandled(own)
   if (stateOf(own) === 'redriven' || placeInHold(own) !== undefined) return true
 
-  const formers = formerNames(consumer, handler, later.type).map(({ other }) => other)
+  const formers = possibleFormerNames(consumer, handler, later.type).map(({ other }) => other)
   const wasHandledByFormer = rows.some((row) => formers.includes(row.name) && wasHandled(row))
   if (wasHandledByFormer && !(isCovered && command.repeatsFormerNames)) return true
   if (own !== undefined && !isActive(own)) return wasHandled(own)

@@ -2,7 +2,7 @@ import { pluralize } from '../../base/words.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { wasHandled } from '../../ledger/format/state.ts'
 import type { RowKey } from '../../table/row.ts'
-import { formerNames, unlistedNames } from '../wiring/renames.ts'
+import { possibleFormerNames, unlistedNames } from '../wiring/renames.ts'
 import { isReplayable } from '../wiring/replayable.ts'
 import { knownSince } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
@@ -19,8 +19,8 @@ import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
  *   5. It has no ledger row, and is older than the rows of a consumer that has never stored its retention. With a
  *      known retention, neither command takes such an event for unfinished.
  *
- * A `replayable` handler may run twice. But it skips only the follow-up events and pages that its own name has written,
- * so case 1 still applies to it if the former name wrote any. Otherwise it gets the event, with a warning.
+ * A `replayable` handler may run twice. But it withholds only the follow-up events and pages that its own name has
+ * written, so case 1 still applies to it if the former name wrote any. Otherwise it gets the event, with a warning.
  */
 
 /** An event that a repair is about to send. */
@@ -87,14 +87,14 @@ export function createRepeatCheck(consumer: WiredConsumer): RepeatCheck {
 /** Case 1. It makes a request only if a handler has former names, or may have. */
 async function findFormerWork(consumer: WiredConsumer, event: UnfinishedEvent): Promise<readonly Cause[]> {
   const names = event.first < knownSince(consumer) ? await event.readNames() : []
-  const renames = event.handlers.flatMap((name) => [
-    ...formerNames(consumer, name, event.type),
+  const rivals = event.handlers.flatMap((name) => [
+    ...possibleFormerNames(consumer, name, event.type),
     ...unlistedNames(consumer, name, names),
   ])
-  if (renames.length === 0) return []
+  if (rivals.length === 0) return []
 
-  const rows = await event.readRows([...new Set(renames.map(({ other }) => other))])
-  return renames.flatMap(({ name, other }) => {
+  const rows = await event.readRows([...new Set(rivals.map(({ other }) => other))])
+  return rivals.flatMap(({ name, other }) => {
     const row = rows.find((one) => one.name === other)
     const hasWritten = row?.paged !== undefined || Boolean(row?.wrote?.length)
     if (!hasWritten && !wasHandled(row)) return []

@@ -7,7 +7,7 @@ import { readWorkerHolds } from '../holds/worker-holds.ts'
 import type { PauseState } from '../pause/pause.ts'
 import { withPausedHeads, withPauses } from '../pause/paused-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { currentNames } from '../wiring/current-names.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 import { readWorkers } from '../wiring/workers.ts'
@@ -19,7 +19,7 @@ export async function readHoldNotes(
   system: CheckedSystem,
   { ledgerEntries, row: own }: FoundEvent,
   recipients: Recipients,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
   readingPauses: Promise<readonly PauseState[]>,
 ): Promise<readonly EventNote[]> {
   const held = ledgerEntries.filter(({ row }) => row?.hold !== undefined && !isDone(row))

@@ -19,7 +19,7 @@ import {
 import { openEntries } from '../store/open-lists.ts'
 import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked, undefinedIfEmpty, type WithUnchecked } from '../unchecked.ts'
 
 /** An event that a handler will try again. Times are in epoch milliseconds. */
 export type Retry = PartialEventNames &
@@ -59,7 +59,7 @@ export type RetryOptions = PageOptions & {
 
 const OPTIONS = { handler: true, limit: true, after: true } satisfies Record<keyof RetryOptions, true>
 
-export type RetryList = WithSkippedChecks & {
+export type RetryList = WithUnchecked & {
   readonly items: readonly Retry[]
   /** The cursor for the next page, if there are more items. Pass it as `after`. */
   readonly next?: string
@@ -78,7 +78,7 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
     if (!isText(name)) throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
   })
 
-  const unchecked: SkippedChecks = new Set(tables.length === 0 ? [NO_LEDGER] : [])
+  const unchecked: Unchecked = new Set(tables.length === 0 ? [NO_LEDGER] : [])
   const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<ListedEntry> =>
     async function* (start) {
       for await (const entry of openEntries(
@@ -107,7 +107,7 @@ export const NEEDS_ROWS =
  * Converts GSI entries to retries. Reads the full ledger row where needed, because the GSI does not project rate-limit
  * waits or page counts.
  */
-async function withRows(listed: readonly ListedEntry[], unchecked: SkippedChecks): Promise<readonly Retry[]> {
+async function withRows(listed: readonly ListedEntry[], unchecked: Unchecked): Promise<readonly Retry[]> {
   const retries = new Map(listed.map(({ entry }) => [entry, retryOf(entry)]))
   const wanted = listed.filter(({ entry }) => mayHaveTurnOrPages(entry))
   for (const [ledger, some] of Map.groupBy(wanted, (one) => one.ledger)) {

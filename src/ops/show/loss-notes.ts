@@ -1,5 +1,5 @@
 import { type StoredLoss, TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
-import type { WithSkippedChecks } from '../unchecked.ts'
+import type { WithUnchecked } from '../unchecked.ts'
 import type { EventNote } from './event-notes.ts'
 
 /*
@@ -22,7 +22,7 @@ export function describeLoss(
   records: readonly StoredLoss[],
   needsScan: boolean,
   now: number,
-): WithSkippedChecks & { readonly notes: readonly EventNote[] } {
+): WithUnchecked & { readonly notes: readonly EventNote[] } {
   if (!needsScan) return { notes: [{ text: GONE }] }
 
   const hasExpired = records.every(({ expires }) => expires !== undefined && expires + TTL_ROUNDING_MS <= now)

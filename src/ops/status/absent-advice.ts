@@ -35,9 +35,9 @@ export function absentText(handler: AbsentHandler, audience: Audience = 'command
   const isCommand = audience === 'command'
   if (newNames.length === 0) return `${verdict}. ${step}${isCommand ? inGuide : ''}`
 
-  const successors = `${new Intl.ListFormat('en').format(newNames)} ${newNames.length === 1 ? 'does' : 'do'}`
+  const newNamesDo = `${new Intl.ListFormat('en').format(newNames)} ${newNames.length === 1 ? 'does' : 'do'}`
   const more = isCommand ? `${inGuide}. Otherwise follow "Remove a handler" or "Roll back" there` : ''
-  return `${verdict}. If ${successors} its work now, ${step}${more}`
+  return `${verdict}. If ${newNamesDo} its work now, ${step}${more}`
 }
 
 /** The step, and what a command adds to it. */

@@ -37,7 +37,7 @@ export function findAbsentHandlers(facts: Facts, names: CurrentNames): readonly 
     .filter((name) => isAbsent(name, names))
     .map((name) => {
       const { stored, open, late } = countsOf(facts, name)
-      const handler = { name, newNames: names.replaced.get(name) ?? [], stored, open, late }
+      const handler = { name, newNames: names.newNames.get(name) ?? [], stored, open, late }
       return { ...handler, next: nextStep(facts, handler) }
     })
 }

@@ -1,4 +1,4 @@
-import { errorName } from '../../base/errors.ts'
+import { errorName, isAccessDenied } from '../../base/errors.ts'
 import { holdText } from '../../base/held-group.ts'
 import { omitUndefined } from '../../base/members.ts'
 import { isFifo } from '../../base/queue-urls.ts'
@@ -28,7 +28,7 @@ import {
 } from '../store/sqs-queues.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
-import { isDenied, type SkippedChecks } from '../unchecked.ts'
+import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import type { CurrentNames } from '../wiring/current-names.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
@@ -70,7 +70,7 @@ type Backlog = QueueDepth &
 export async function readBacklogs(
   system: CheckedSystem,
   { consumers, handlers, pauses, planned = [] }: StatusFacts,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<readonly Backlog[]> {
   const waiting = [...pauses, ...planned, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
   const consumersOf = ({ name }: { readonly name: string }) => {
@@ -379,7 +379,7 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
   }
 
   for (const { queueUrl, unread } of consumers.flatMap(({ queue, deadLetters }) => [queue, deadLetters])) {
-    const why = unread?.includes('AccessDenied') ? 'missing permission: sqs:GetQueueAttributes' : unread
+    const why = isAccessDenied(unread ?? '') ? 'missing permission: sqs:GetQueueAttributes' : unread
     if (why !== undefined) yield { kind: 'unread', text: `${queueName(queueUrl)} cannot be read (${why})` }
   }
 }

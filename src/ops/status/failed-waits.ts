@@ -16,7 +16,7 @@ import { FAILING_TOO_LONG_MS, hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, wasPo
  * 3. Look for a stored streak of consecutive failures. This also works for a handler that is far below its limit.
  * 4. Compare the crashes with the handler's scheduled calls. Rule 3 misses crashes, because they reset the streak.
  *
- * Rules 2 and 3 are skipped if the handler may just be using `retryLater` to poll for something.
+ * Rules 2 and 3 do not apply if the handler may just be using `retryLater` to poll for something.
  */
 
 /** Summarizes the events whose last handler call failed, and whose retry is now waiting in a rate limit's backlog. */

@@ -8,7 +8,7 @@ import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
+import { type Unchecked, undefinedIfEmpty } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
 import { type IsDelayExpected, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
 
@@ -85,7 +85,7 @@ export type GetWaitingEvents = (waits: PlannedWaits) => readonly OpenEvent[]
  */
 export async function readFailures(
   system: CheckedSystem,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
   readingPauses: Promise<readonly PauseState[]>,
 ): Promise<
   Failures & {

@@ -220,9 +220,9 @@ async function countTooLate(
   // The events whose reserved turn is already too late.
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
-  // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
-  // that an event may wait. Only messages that are already old could expire by then, and `status` reports old messages
-  // separately.
+  // Checking the events that are still queued is costly, so leave it out if the backlog ends soon: within 5% of the
+  // time that an event may wait. Only messages that are already old could expire by then, and `status` reports old
+  // messages separately.
   if (queued === 0 || !limitBacklog.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
 
   const { types } = limitBacklog.declared

@@ -18,8 +18,8 @@ import type { StatusFacts } from './status-facts.ts'
  */
 
 /**
- * The repair command that messages suggest. It needs `--after-seconds 0`, because `verify` skips the last few hours by
- * default.
+ * The repair command that messages suggest. It needs `--after-seconds 0`, because `verify` leaves out the last few
+ * hours by default.
  */
 export const REPAIR = '`verify` with --after-seconds 0 --repair'
 export const IF_RENAMED =

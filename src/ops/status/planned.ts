@@ -5,7 +5,7 @@ import { isClaimed, lastDue } from '../../ledger/format/state.ts'
 import { rowKey } from '../../table/row.ts'
 import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { FAILING_TOO_LONG_MS, isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, wasPostponed } from './open-events.ts'
 import { readOpenEvents } from './read-open-events.ts'
@@ -77,7 +77,7 @@ export const LATE_MS = 120_000
  * Splits a ledger's unfinished events into retries and expected waits. A wait is expected if it is for a rate limit or
  * a paginated handler's next page.
  */
-export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: SkippedChecks): Promise<RetriesAndWaits> {
+export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchecked): Promise<RetriesAndWaits> {
   const { events, capped } = await readOpenEvents(ledger, unchecked)
   for (const name of capped)
     unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)

@@ -1,7 +1,7 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { cursorAfterHandler } from '../../ledger/operations/list-open.ts'
 import { openEntries } from '../store/open-lists.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { isPlanned, type OpenEvent } from './open-events.ts'
 import { addEntry, createSampler, readBatch, type Sampler } from './row-sampler.ts'
 
@@ -10,7 +10,7 @@ import { addEntry, createSampler, readBatch, type Sampler } from './row-sampler.
  *
  * The ledger's GSI is sorted by shard, then by handler, and then by a hash. A *range* is the entries of one handler in
  * one shard. Once a range has shown enough *planned* events, which wait for a rate limit or a page of work, the rest of
- * it is skipped. Because of the hash, the listed part is an unbiased sample.
+ * it is left out. Because of the hash, the listed part is an unbiased sample.
  */
 
 const MAX_PLANNED_IN_SHARD = 1000
@@ -29,7 +29,7 @@ type Listing = {
  */
 export async function readOpenEvents(
   ledger: LedgerTable,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<{ readonly events: readonly OpenEvent[]; readonly capped: ReadonlySet<string> }> {
   const listing: Listing = { sampler: createSampler(ledger, unchecked), events: [], range: undefined }
   const capped = new Set<string>()

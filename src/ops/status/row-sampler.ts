@@ -7,7 +7,7 @@ import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { failureKind } from '../failure-kind.ts'
 import { failureBeforeTurn, headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS } from '../show/list-retries.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import {
   FAILING_TOO_LONG_MS,
   hasFailed,
@@ -40,7 +40,7 @@ type Purpose = 'plan' | 'error'
 
 export type Sampler = {
   readonly ledger: LedgerTable
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
   /** The entries whose full rows are still to be read. */
   readonly batch: OpenEntry[]
   /** How many entries have joined a batch, by purpose and handler. */
@@ -64,7 +64,7 @@ const planKey = ({ name, failure }: LedgerRow): string => `${name} ${failure}`
 const errorKey = (row: LedgerRow, now: number): string => `${row.name} ${hasFailed(row, now)}`
 const pollKey = ({ name, failure = '' }: LedgerRow): string => `${name} ${failureKind(failure)}`
 
-export function createSampler(ledger: LedgerTable, unchecked: SkippedChecks): Sampler {
+export function createSampler(ledger: LedgerTable, unchecked: Unchecked): Sampler {
   return {
     ledger,
     unchecked,

@@ -6,7 +6,7 @@ import type { InternalConcern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { createRowCheck } from '../verify/check-rows.ts'
 import { createVerifyContext, type Loss } from '../verify/context.ts'
 import { newGroupScanState } from '../verify/count-rows.ts'
@@ -25,7 +25,7 @@ const SAMPLE_ROWS = 500
 export async function findStuck(
   system: CheckedSystem,
   unexplained: readonly (QueueDepth & { readonly name: string })[],
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<readonly InternalConcern[]> {
   const suspects = unexplained.filter(({ queueUrl }) => !isFifo(queueUrl))
   if (suspects.length === 0 || system.outboxTable === undefined) return []

@@ -4,7 +4,7 @@ import { formatTime } from '../format.ts'
 import type { InternalConcern } from '../notice.ts'
 import { TTL_ROUNDING_MS } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
-import { isDenied, type SkippedChecks } from '../unchecked.ts'
+import { isDenied, type Unchecked } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'
 import type { UnaccountedEvent } from '../verify/findings.ts'
 import { eventOf, totalOf } from '../verify/recorded-losses.ts'
@@ -43,7 +43,7 @@ export type Verified = {
  * Reads the verifier's last result with one query. Returns undefined if the outbox has no verifier, or if the read
  * fails. A failure is added to `unchecked`.
  */
-export async function readVerified(system: CheckedSystem, unchecked: SkippedChecks): Promise<Verified | undefined> {
+export async function readVerified(system: CheckedSystem, unchecked: Unchecked): Promise<Verified | undefined> {
   const stored = await readVerifierState(system).catch((error: unknown) => {
     const why = isDenied(error) ? 'that needs dynamodb:Query' : errorName(error)
     unchecked.add(`the last result of the verifier: ${why}`)

@@ -55,7 +55,11 @@ export function returnRowToWorker(
 }
 
 /** Lists handlers as finished on a worker's row, although they have not run. */
-export function skipHandlers(system: CheckedSystem, row: RowSummary, handlers: readonly string[]): Promise<RowChange> {
+export function markAsFinished(
+  system: CheckedSystem,
+  row: RowSummary,
+  handlers: readonly string[],
+): Promise<RowChange> {
   return changeRow(system, row, toProgress({ accepted: handlers }))
 }
 

@@ -2,7 +2,7 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { scanLedgerRows } from '../../ledger/store/dynamo-reads.ts'
-import { isDenied, type SkippedChecks } from '../unchecked.ts'
+import { isDenied, type Unchecked } from '../unchecked.ts'
 
 /**
  * Lists unfinished events from the ledger's GSI. If the GSI is missing or IAM denies access, it stops and adds a
@@ -11,7 +11,7 @@ import { isDenied, type SkippedChecks } from '../unchecked.ts'
 export async function* openEntries(
   ledger: LedgerTable,
   options: Parameters<typeof listOpen>[1],
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): AsyncGenerator<OpenEntry> {
   try {
     yield* listOpen(ledger, options)
@@ -28,13 +28,13 @@ export async function* openEntries(
 export function ifIndexReadable<Result>(
   read: Promise<Result>,
   ledger: LedgerTable,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<Result | undefined> {
   return read.catch((error: unknown) => noteUnlisted(error, ledger, unchecked))
 }
 
 /** Adds a warning to `unchecked` for a missing GSI or denied access. Rethrows any other error. */
-function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: SkippedChecks): undefined {
+function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked): undefined {
   if (!isIndexMissing(error) && !isDenied(error)) throw error
   const why = isDenied(error)
     ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
@@ -44,7 +44,7 @@ function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: SkippedChe
 
 const UNLISTED = 'retries and stored dead letters in table'
 
-/** Returns those skipped checks that are about a ledger's GSI. Such a ledger may have any number of dead letters. */
+/** Returns those entries of `unchecked` that are about a ledger's GSI. Such a ledger may have any number of dead letters. */
 export function unlistedLedgers(unchecked: Iterable<string> = []): readonly string[] {
   return [...unchecked].filter((what) => what.startsWith(UNLISTED))
 }

@@ -52,14 +52,14 @@ export async function readOwnRows(
  * Converts `<consumer>/<handler>` to `<consumer>/-`, the name under which the ledger stores messages that reached no
  * handler.
  */
-export const consumerWideName = (name: string): string => name.replace(/\/.*/, '/-')
+const consumerWideName = (name: string): string => name.replace(/\/.*/, '/-')
 
 /**
- * Whether a replay must skip the event because an operator discarded it for this handler.
+ * Whether a replay must leave out the event because an operator discarded it for this handler.
  *
  * There is one exception: the handler once handled the event, it failed in a later replay, and the operator discarded
  * that failure. The event itself is valid, and a read model that is rebuilt without it would be outdated, so it is not
- * skipped.
+ * left out.
  */
 export function staysDiscarded({ row }: HandlerRow): boolean {
   return stateOf(row) === 'discarded' && !wasHandled(row)

@@ -4,8 +4,9 @@ import { DYNAMO_READ_ACTIONS } from './dynamo-read-actions.ts'
 import { queueName, SQS_READ_ACTIONS } from './sqs-queues.ts'
 
 /*
- * An operation that only reads skips what IAM denies, and reports that. One that changes data must not, or a replay
- * would send discarded events, for example. Both kinds share most of their reads, so the clients make the difference.
+ * An operation that only reads leaves out what IAM denies, and reports that. One that changes data must not, or a
+ * replay would send discarded events, for example. Both kinds share most of their reads, so the clients make the
+ * difference.
  */
 
 const READS = [...DYNAMO_READ_ACTIONS, ...SQS_READ_ACTIONS]

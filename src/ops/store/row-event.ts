@@ -26,8 +26,8 @@ export type DeliveredRow = PendingRow & {
 }
 
 /**
- * Converts a delivered row back into a `PendingRow` so that it can be resent, or returns the reason for skipping it. A
- * row counts as delivered once any destination has accepted it, even if another is down or has rejected it.
+ * Converts a delivered row back into a `PendingRow` so that it can be resent, or returns the reason for leaving it out.
+ * A row counts as delivered once any destination has accepted it, even if another is down or has rejected it.
  */
 export function deliveredRow(
   image: RowImage,

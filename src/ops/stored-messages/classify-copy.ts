@@ -8,7 +8,7 @@ import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { readByIdAndSource, readFromAllLedgers } from '../store/read-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, namesOf } from './dead-item.ts'
 import { attributesOf, type CopyFacts, groupOf, readDeadLetter, wasMovedBySqs } from './read-copy.ts'
@@ -36,7 +36,7 @@ export async function classifyCopy(
   system: CheckedSystem,
   message: Message,
   facts: CopyFacts,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<DlqCopy> {
   const denied = 'whether messages in the dead-letter queues are resolved: that needs dynamodb:Query on the ledger'
   const read = readByIdAndSource(system, facts.id, facts.hasId ? undefined : facts.event)

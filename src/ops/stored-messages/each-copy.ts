@@ -5,7 +5,7 @@ import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/op
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { type DeadLetterQueue, deadLetterQueues, deleteFromDlq, queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import type { DlqCopy } from './classify-copy.ts'
 import {
   addNewDeadLetters,
@@ -41,14 +41,14 @@ type Visit = (copies: readonly DlqCopy[], remove: RemoveCopies) => Promise<void>
 
 type Options = {
   readonly signal?: AbortSignal | undefined
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
   /**
    * The ledger rows of the events that the caller is looking for. Some DLQ messages have no readable event id if their
    * body is in a custom format. Such a message is matched to one of these rows by its SQS deduplication id.
    */
   readonly named?: readonly LedgerEntry[]
   /**
-   * Set if the caller wants only the copies of the given dead letters. Other DLQs and other groups are then skipped,
+   * Set if the caller wants only the copies of the given dead letters. Other DLQs and other groups are then left out,
    * and reading stops once the expected copies of their groups are received. The total of `hidden` is 0.
    */
   readonly isExact?: boolean

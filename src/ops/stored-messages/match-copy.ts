@@ -3,7 +3,7 @@ import { sha256 } from '../../event/event.ts'
 import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { classifyCopy } from './classify-copy.ts'
 import { type CopyInventory, type MatchedCopy, SKEW_MS } from './copy-inventory.ts'
 import { type CopyFacts, readDeadLetter } from './read-copy.ts'
@@ -27,7 +27,7 @@ type Candidates = Pick<CopyInventory, 'deadLetters' | 'leftovers'>
 type MatchOptions = {
   /** Ledger rows that supply the event id of a message, if their copy id is its deduplication id. */
   readonly named?: readonly LedgerEntry[]
-  readonly unchecked: SkippedChecks
+  readonly unchecked: Unchecked
 }
 
 /** Returns a function that matches the messages of one DLQ. It also sees dead letters that are added later. */

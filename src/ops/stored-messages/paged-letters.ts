@@ -16,7 +16,7 @@ import type { DeadLetter } from './stored-letters.ts'
 const NO_OWN_ID =
   'it has written pages, and its message has no id of its own, so a redrive would start at the first page again. Read its cursor with `show` and --data, send a new message that starts there, and discard this one'
 const STILL_PAGING =
-  'it is writing pages under its old name. Deploy the new name, wait until the old one has been idle for a minute, then run this again'
+  'it is writing pages under its former name. Deploy the new name, wait until the former one has been idle for a minute, then run this again'
 /**
  * A paginated handler updates its ledger row after each page. After this long without an update, it is assumed to have
  * stopped.

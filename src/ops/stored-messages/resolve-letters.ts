@@ -39,8 +39,8 @@ export type LetterTarget = { readonly letter: DeadLetter; readonly copy?: DlqCop
  * The outcome of redriving or discarding one dead letter:
  * - `done`: it succeeded.
  * - `kept`: it failed, and `note` says why.
- * - `left`: skipped, because the dead letter has changed since it was listed.
- * - `spared`: skipped by `discard`, because the event may still succeed, for example if it is being retried.
+ * - `left`: left out, because the dead letter has changed since it was listed.
+ * - `spared`: left out by `discard`, because the event may still succeed, for example if it is being retried.
  * - `planned`: nothing was done, because this is a dry run.
  */
 export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }

@@ -25,7 +25,7 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
 /**
  * Returns the metadata of a redrive or replay whose message could not be parsed, if `rerun` now redrives that message.
  * It must go to the same handlers, in the same round. As a redrive of `<consumer>/-`, it would run other handlers again
- * if their name or the event's id has changed, and would skip its own handler if that has a finished row.
+ * if their name or the event's id has changed, and would leave out its own handler if that has a finished row.
  */
 function earlierRerun({ attributes, messageId }: Letter, rerun: Rerun): Rerun | undefined {
   const wasUnparsed = rerun.id === messageId && rerun.handlers.every(isConsumerWide)
@@ -98,7 +98,7 @@ type OrderedSend = (
 ) => Promise<readonly Message[]>
 
 /**
- * Creates a sender that preserves group order. Once SQS rejects a message, the rest of its group is skipped, even in
+ * Creates a sender that preserves group order. Once SQS rejects a message, the rest of its group is not sent, even in
  * later calls. It adds the ids of the new messages to `sentIds`.
  */
 export function createOrderedSend(sentIds?: Set<string>): OrderedSend {

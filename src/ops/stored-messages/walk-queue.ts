@@ -41,7 +41,7 @@ type WalkOptions = {
   readonly expected?: (group: string) => number
   /** Called once before a long step 3, so that the caller can add the latest dead letters to `expected`. */
   readonly refresh?: () => Promise<void>
-  /** Skips step 3. */
+  /** Omits step 3. */
   readonly onlyExpected?: boolean | undefined
 }
 

@@ -1,7 +1,7 @@
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { openEntries } from '../store/open-lists.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { classifyUnfinished } from '../wiring/classify-unfinished.ts'
 import { checkedLedgers } from '../wiring/recipients.ts'
 import { handlerHistories } from '../wiring/rollbacks.ts'
@@ -87,7 +87,7 @@ function scopeOf({ recipients }: VerifyContext): string {
 
 async function mayHaveOverdueRetry(check: VerifyContext, ledger: LedgerTable): Promise<boolean> {
   const consumers = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-  const unread: SkippedChecks = new Set()
+  const unread: Unchecked = new Set()
   let retries = 0
 
   for await (const { name, row, event } of openEntries(ledger, { list: 'retrying' }, unread)) {

@@ -19,12 +19,12 @@ import { batchReadRecords, CONCURRENT_READS, createReader, isAccepted, type Read
 
 /** SQS's counts lag, so only events that were sent this long before the count are compared with it. */
 const COUNT_MARGIN_MS = 5 * 60_000
-/** Each unfinished event costs a query, so longer queues are skipped. */
+/** Each unfinished event costs a query, so longer queues are left out. */
 const MAX_MESSAGES = 1000
 
 type QueueCount =
   | { readonly status: 'counted'; readonly messages: number; readonly unfinished: number }
-  | { readonly status: 'skipped'; readonly why: string }
+  | { readonly status: 'unchecked'; readonly why: string }
 
 export type RecentWatch = {
   /** Looks up the recent events among these outbox items. Never rejects: a failed read becomes a note. */
@@ -57,7 +57,7 @@ export async function watchRecentEvents(check: VerifyContext): Promise<RecentWat
 
       for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
         const queue = compared.get(recipient) ?? counted.get(recipient)
-        if (queue?.status === 'skipped') compared.set(recipient, queue)
+        if (queue?.status === 'unchecked') compared.set(recipient, queue)
         if (queue?.status !== 'counted') continue
 
         try {
@@ -65,7 +65,7 @@ export async function watchRecentEvents(check: VerifyContext): Promise<RecentWat
           const unfinished = queue.unfinished + (await countUnfinished(check, recipient, events, until))
           compared.set(recipient, { ...queue, unfinished })
         } catch (error) {
-          compared.set(recipient, { status: 'skipped', why: `its ledger could not be read (${errorName(error)})` })
+          compared.set(recipient, { status: 'unchecked', why: `its ledger could not be read (${errorName(error)})` })
         }
       }
     },
@@ -77,7 +77,7 @@ export async function watchRecentEvents(check: VerifyContext): Promise<RecentWat
       ),
     notes: () =>
       [...compared].flatMap(([{ name }, queue]) =>
-        queue.status === 'skipped'
+        queue.status === 'unchecked'
           ? `The recent events of ${name} were not compared with its queue: ${queue.why}.`
           : [],
       ),
@@ -88,10 +88,11 @@ async function countQueue({ system }: VerifyContext, { queueUrl }: Recipient): P
   try {
     // Nothing else in a plain check needs SQS, so it may run in a network that reaches only DynamoDB.
     const messages = await countAllMessages(withTimeLimit(system.sqs), queueUrl)
-    if (messages > MAX_MESSAGES) return { status: 'skipped', why: `it has over ${pluralize(MAX_MESSAGES, 'message')}` }
+    if (messages > MAX_MESSAGES)
+      return { status: 'unchecked', why: `it has over ${pluralize(MAX_MESSAGES, 'message')}` }
     return { status: 'counted', messages, unfinished: 0 }
   } catch (error) {
-    return { status: 'skipped', why: `it could not be read (${errorName(error)})` }
+    return { status: 'unchecked', why: `it could not be read (${errorName(error)})` }
   }
 }
 

@@ -5,10 +5,10 @@ import { historyOf } from './version-history.ts'
 import { readDeployedConsumers, type WiredConsumer } from './wiring.ts'
 import { readWorkers, type WiredWorker } from './workers.ts'
 
-/** `deployed` has the handlers that are known to exist, and `replaced` the new names of those that seem renamed. */
+/** `deployed` has the handlers that are known to exist, and `newNames` has an entry for each that seems renamed. */
 export type CurrentNames = {
   readonly deployed: readonly string[]
-  readonly replaced: ReadonlyMap<string, readonly string[]>
+  readonly newNames: ReadonlyMap<string, readonly string[]>
 }
 
 /** For advice beside another result, so it does not report a denied read. */
@@ -20,12 +20,12 @@ export async function readCurrentNames(system: CheckedSystem): Promise<CurrentNa
 export function currentNames(consumers: readonly WiredConsumer[], workers: readonly WiredWorker[]): CurrentNames {
   return {
     deployed: [...consumers, ...workers].flatMap(handlersOf),
-    replaced: new Map([...consumers.map(namesOfConsumer), ...workers.map(namesOfWorker)].flatMap(replacedIn)),
+    newNames: new Map([...consumers.map(namesOfConsumer), ...workers.map(namesOfWorker)].flatMap(newNamesIn)),
   }
 }
 
 /** Pairs each name that is deployed for none of its types with its new names, if it has any. */
-function replacedIn(history: NameHistory): readonly (readonly [string, readonly string[]])[] {
+function newNamesIn(history: NameHistory): readonly (readonly [string, readonly string[]])[] {
   const { handlers } = historyOf(history).ofType()
   return handlers.flatMap(({ name }) => {
     const types = [...new Set(history.manifests.flatMap((manifest) => typesIn(manifest, name) ?? []))]

@@ -2,7 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { selectsHandler } from '../system.ts'
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'
 
 export type WithWarnings = {
@@ -43,6 +43,11 @@ export function typesOfHandler(consumer: WiredConsumer, name: string): readonly 
   return typesIn(consumer.nextVersion, name) ?? typesIn(lastManifestWith(consumer, name), name)
 }
 
+/** Returns the deployed handlers of a consumer that take the type, or whose types are unknown. */
+export function handlersTaking(consumer: WiredConsumer, type: string): readonly string[] {
+  return handlersOf(consumer).filter((name) => typesOfHandler(consumer, name)?.includes(type) ?? true)
+}
+
 /** Returns the stored description (manifest) of the most recent consumer version that includes this handler. */
 export function lastManifestWith({ lastRun, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
   return [lastRun, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
@@ -55,7 +60,7 @@ export function lastManifestWith({ lastRun, manifests = [] }: WiredConsumer, nam
  * Without that list, it relies on the handlers that the consumer recorded when it last ran. A newly deployed handler
  * would be missing there, so it only returns a warning.
  */
-export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: SkippedChecks): string[] {
+export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: Unchecked): string[] {
   const known = consumers.flatMap(handlersOf)
   if (known.includes(name)) return []
   if (areDeclared(consumers)) throw undeclaredError(name, known, 'Nothing was sent.')

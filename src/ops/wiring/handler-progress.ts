@@ -19,7 +19,7 @@ import {
 } from './expected-deliveries.ts'
 import { type HandlerRecord, isSameEvent, openHandlers, withoutRecord } from './handler-records.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
-import type { Rename } from './renames.ts'
+import type { RivalPair } from './renames.ts'
 import type { OnUncertainty, Uncertainty } from './uncertainty.ts'
 
 /*
@@ -216,7 +216,7 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
       }),
     ),
     ...withoutRecord(skipped, handlerRecords).map(
-      (name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: whySkipped(name, verdict.renames) }),
+      (name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: whySkipped(name, verdict.rivals) }),
     ),
   ]
 }
@@ -235,8 +235,8 @@ function uncertaintyAbout(
   return { kind: isKnown ? 'version-unknown' : 'no-manifest', consumer }
 }
 
-function whySkipped(name: string, renames: readonly Rename[] = []): string {
-  const others = renames.filter((one) => one.name === name).map(({ other }) => other)
+function whySkipped(name: string, rivals: readonly RivalPair[] = []): string {
+  const others = rivals.filter((one) => one.name === name).map(({ other }) => other)
   if (others.length === 0) return SKIPPED
   return `${SKIPPED}. If ${others.join(' or ')} is another name of this handler, a replay would run the event twice`
 }

@@ -12,10 +12,10 @@ export type KnownHandler = {
    *
    * - `current`: it subscribes in the deployed version, or in the version that last ran.
    * - `possible`: it is deployed, but the deployment's configuration does not list its event types.
-   * - `former`: it subscribed in an earlier version, which a rollback could restore.
+   * - `restorable`: it subscribed in an earlier version, which a rollback could restore.
    * - `retired`: it subscribed only in versions that are too old for a rollback. It can still have ledger rows.
    */
-  readonly kind: 'current' | 'possible' | 'former' | 'retired'
+  readonly kind: 'current' | 'possible' | 'restorable' | 'retired'
   /** The queue of its consumer. Absent for workers, and for consumers that are not part of the system. */
   readonly queueUrl?: string
 }
@@ -68,8 +68,8 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),
-    ...ofConsumers('former', (consumer) => subscribedHandlers(restorableOf(consumer), type)),
-    ...ofOthers('former', restorableOthers),
+    ...ofConsumers('restorable', (consumer) => subscribedHandlers(restorableOf(consumer), type)),
+    ...ofOthers('restorable', restorableOthers),
     ...ofConsumers('retired', ({ manifests }) => subscribedHandlers(manifests, type)),
     ...ofOthers('retired', others),
   ])

@@ -1,6 +1,6 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { handlersOf, typesOfHandler } from './handler-names.ts'
-import { possibleRenames } from './renames.ts'
+import { handlersTaking } from './handler-names.ts'
+import { rivalPairs } from './renames.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
 import type { WiredWorker } from './workers.ts'
@@ -9,7 +9,7 @@ import type { WiredWorker } from './workers.ts'
  * Which names have come and gone? Both terms hold for one event type, and pair names that never ran side by side.
  *
  *   a *former name* of a deployed handler    has taken the type, and no longer does
- *   a *new name* of an old handler           takes the type now
+ *   a *new name* of an absent handler        takes the type now
  */
 
 /** The versions of a worker, or of a consumer together with its namesakes. */
@@ -24,13 +24,11 @@ export type NameHistory = {
 export function namesOfConsumer(consumer: WiredConsumer): NameHistory {
   const homes = [consumer, ...(consumer.namesakes ?? [])]
   const manifests = [...new Set(homes.flatMap((home) => home.manifests ?? []))]
-  const takersIn = (home: WiredConsumer, type: string): readonly string[] =>
-    handlersOf(home).filter((name) => typesOfHandler(home, name)?.includes(type) ?? true)
 
   return {
     manifests: manifests.sort((one, other) => other.lastSeen - one.lastSeen),
     nextVersion: consumer.nextVersion,
-    takersOf: (type) => [...new Set(homes.flatMap((home) => takersIn(home, type)))],
+    takersOf: (type) => [...new Set(homes.flatMap((home) => handlersTaking(home, type)))],
   }
 }
 
@@ -40,7 +38,7 @@ export function namesOfWorker(worker: WiredWorker): NameHistory {
 
 export function newNamesOf(history: NameHistory, old: string, type: string): readonly string[] {
   const others = history.takersOf(type).filter((name) => name !== old)
-  return possibleRenames(history, type, others, [old]).map(({ name }) => name)
+  return rivalPairs(history, type, others, [old]).map(({ name }) => name)
 }
 
 /** After a plain rename, it leaves out the names that ran beside the previous one, because those did other work. */
@@ -48,7 +46,7 @@ export function formerNamesOf(history: NameHistory, name: string, type: string):
   const { handlers } = historyOf(history).ofType(type)
   const takers = history.takersOf(type)
   const departed = handlers.map((one) => one.name).filter((other) => other !== name && !takers.includes(other))
-  const former = possibleRenames(history, type, [name], departed).map(({ other }) => other)
+  const former = rivalPairs(history, type, [name], departed).map(({ other }) => other)
   if (former.length === 0) return former
 
   const previous = previousNameOf(history, name, type)

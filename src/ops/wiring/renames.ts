@@ -2,7 +2,7 @@ import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isRival } from '../../ledger/manifests/rivals.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import { consumerPart } from '../system.ts'
-import { handlersOf, typesOfHandler } from './handler-names.ts'
+import { handlersOf, handlersTaking, typesOfHandler } from './handler-names.ts'
 import { historyOf, nextHandlers } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
 
@@ -11,18 +11,18 @@ import type { WiredConsumer } from './wiring.ts'
  * event type, because handlers of several types can share a name.
  */
 
-/** Two names that may belong to one handler. `other` has received an event that `name` has not finished. */
-export type Rename = { readonly name: string; readonly other: string }
+/** Two rivals: names that may belong to one handler. `other` has received an event that `name` has not finished. */
+export type RivalPair = { readonly name: string; readonly other: string }
 
 type Versions = { readonly manifests: readonly Manifest[] | undefined; readonly nextVersion?: Manifest | undefined }
 
 /** Pairs each of `names` with those of `others` that may be the same handler. */
-export function possibleRenames(
+export function rivalPairs(
   consumer: Versions,
   type: string,
   names: readonly string[],
   others: readonly string[],
-): readonly Rename[] {
+): readonly RivalPair[] {
   const { handlers } = historyOf({ manifests: consumer.manifests ?? [] }).ofType(type)
   const takerOf = (name: string) => handlers.find((one) => one.name === name) ?? { name, beside: new Set([name]) }
   // A handler that was just deployed is in no manifest yet.
@@ -39,29 +39,26 @@ export function possibleRenames(
  * Returns the names under which a handler may have taken a type before. `until` is the latest time at which `other` may
  * have run, in epoch milliseconds. A name that is deployed beside the handler does not count, even in a namesake.
  */
-export function formerNames(
+export function possibleFormerNames(
   consumer: WiredConsumer,
   name: string,
   type: string,
-): readonly (Rename & { readonly until: number })[] {
-  const takesItNow = (home: WiredConsumer, other: string): boolean =>
-    handlersOf(home).includes(other) && (typesOfHandler(home, other)?.includes(type) ?? true)
+): readonly (RivalPair & { readonly until: number })[] {
   // A handler that is not known to be deployed may have replaced any of those that are.
   const homes = handlersOf(consumer).includes(name) ? [consumer, ...(consumer.namesakes ?? [])] : []
+  const takers = homes.flatMap((home) => handlersTaking(home, type))
 
   const { handlers } = historyOf({ manifests: consumer.manifests ?? [] }).ofType(type)
   return handlers
-    .filter((one) => !homes.some((home) => takesItNow(home, one.name)))
-    .flatMap((one) =>
-      possibleRenames(consumer, type, [name], [one.name]).map((pair) => ({ ...pair, until: one.until })),
-    )
+    .filter((one) => !takers.includes(one.name))
+    .flatMap((one) => rivalPairs(consumer, type, [name], [one.name]).map((pair) => ({ ...pair, until: one.until })))
 }
 
 /**
  * Pairs a deployed handler with those of `names` that its consumer has neither now nor in any manifest. They are from
  * before the first manifest, so nothing rules out a rename.
  */
-export function unlistedNames(consumer: WiredConsumer, name: string, names: readonly string[]): readonly Rename[] {
+export function unlistedNames(consumer: WiredConsumer, name: string, names: readonly string[]): readonly RivalPair[] {
   const deployed = [consumer, ...(consumer.namesakes ?? [])].flatMap(handlersOf)
   if (!deployed.includes(name)) return []
 
@@ -73,12 +70,14 @@ export function unlistedNames(consumer: WiredConsumer, name: string, names: read
 }
 
 /** Returns each former name that may have run since `time`, for any type of the handler, once. */
-export function renamesSince(consumer: WiredConsumer, name: string, time: number): readonly Rename[] {
+export function formerNamesSince(consumer: WiredConsumer, name: string, time: number): readonly RivalPair[] {
   if (!handlersOf(consumer).includes(name)) return []
 
   const everTaken = (consumer.manifests ?? []).flatMap(({ handlers }) => handlers.flatMap(({ types }) => types))
   const types = new Set(typesOfHandler(consumer, name) ?? everTaken)
-  const recent = [...types].flatMap((type) => formerNames(consumer, name, type)).filter(({ until }) => until > time)
+  const recent = [...types]
+    .flatMap((type) => possibleFormerNames(consumer, name, type))
+    .filter(({ until }) => until > time)
   return Array.from(new Set(recent.map(({ other }) => other)), (other) => ({ name, other }))
 }
 
@@ -86,7 +85,7 @@ export function renamesSince(consumer: WiredConsumer, name: string, time: number
  * Returns the names that count as renamed. If they outnumber the other names, at least one is a new handler. Nothing
  * shows which one, so none is returned.
  */
-export function renamedAmong(renames: readonly Rename[]): readonly string[] {
-  const names = new Set(renames.map(({ name }) => name))
-  return names.size > new Set(renames.map(({ other }) => other)).size ? [] : [...names]
+export function renamedAmong(rivals: readonly RivalPair[]): readonly string[] {
+  const names = new Set(rivals.map(({ name }) => name))
+  return names.size > new Set(rivals.map(({ other }) => other)).size ? [] : [...names]
 }

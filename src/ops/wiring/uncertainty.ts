@@ -1,4 +1,4 @@
-import type { SkippedChecks } from '../unchecked.ts'
+import type { Unchecked } from '../unchecked.ts'
 
 /**
  * A reason why it is uncertain which handlers still have to run an event. Branch on `kind`, never on the formatted
@@ -77,6 +77,6 @@ export function uncertaintyText(uncertainty: Uncertainty): string {
 /**
  * Returns a callback that turns each uncertainty about an event's handlers into a warning in `unchecked`.
  */
-export function addUncertaintyTo(unchecked: SkippedChecks): OnUncertainty {
+export function addUncertaintyTo(unchecked: Unchecked): OnUncertainty {
   return (uncertainty) => void unchecked.add(uncertaintyText(uncertainty))
 }

@@ -74,7 +74,7 @@ export function matchingRoutes(
 /** Whether the row is pending and matches no route. False if the routes, or the row's source or type, are unknown. */
 export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | undefined): boolean {
   const { state, source, type, forgotten } = row
-  // A row that was erased with `forget` needs no route, because the relay skips it.
+  // A row that was erased with `forget` needs no route, because the relay ignores it.
   if (forgotten !== undefined) return false
   if (state !== 'pending' || source === undefined || type === undefined) return false
   return routes !== undefined && matchingRoutes(row, routes).length === 0

@@ -13,7 +13,7 @@ import {
   ledgers,
   selectsHandler,
 } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { namesakesOf } from './namesakes.ts'
 
 /**
@@ -70,7 +70,7 @@ export type Wiring = {
  * Reads the consumers' handlers (see {@link readDeployedConsumers}) and the relay's routes. The routes cost two extra
  * queries.
  */
-export async function readWiring(system: CheckedSystem, unchecked: SkippedChecks): Promise<Wiring> {
+export async function readWiring(system: CheckedSystem, unchecked: Unchecked): Promise<Wiring> {
   const [deployed, routes] = await Promise.all([readDeployedConsumers(system, unchecked), readRoutes(system)])
   return { ...deployed, routes }
 }
@@ -80,10 +80,7 @@ export type DeployedConsumers = Omit<Wiring, 'routes'>
 /**
  * Reads which handlers have run, with one query per ledger. If IAM denies a query, a warning is added to `unchecked`.
  */
-export async function readDeployedConsumers(
-  system: CheckedSystem,
-  unchecked: SkippedChecks,
-): Promise<DeployedConsumers> {
+export async function readDeployedConsumers(system: CheckedSystem, unchecked: Unchecked): Promise<DeployedConsumers> {
   const read = async (ledger: LedgerTable) => {
     const what = `the handlers in table ${ledger.tableName}: that needs dynamodb:Query`
     return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const

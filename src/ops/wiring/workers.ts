@@ -2,8 +2,8 @@ import { type Manifest, type ManifestTable, readManifests } from '../../ledger/m
 import { WORKERS_PK } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
-import { possibleRenames, renamedAmong } from './renames.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { renamedAmong, rivalPairs } from './renames.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 import type { DeployedConsumers } from './wiring.ts'
 
@@ -29,7 +29,7 @@ type Others = Pick<DeployedConsumers, 'others'>
 export async function readWorkers(
   { dynamo: client, outboxTable: tableName, clock }: CheckedSystem,
   { others }: Others,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<readonly WiredWorker[]> {
   const inLedgers = others.filter(({ queueUrl }) => queueUrl === undefined)
   if (tableName === undefined) return groupBySource(inLedgers)
@@ -79,7 +79,7 @@ export function skippedAmong(worker: WiredWorker, row: RowSummary, handlers: rea
   const finished = [...ran, ...row.accepted]
   const underCurrentName = finished.map((name) => currentName(worker, name))
   const lacking = handlers.filter((name) => !underCurrentName.includes(currentName(worker, name)))
-  const renamed = renamedAmong(possibleRenames(worker, type, lacking, finished))
+  const renamed = renamedAmong(rivalPairs(worker, type, lacking, finished))
   return lacking.filter((name) => !renamed.includes(name))
 }
 
@@ -95,7 +95,7 @@ function hasLeftToRivals(worker: WiredWorker, row: RowSummary, name: string): bo
   if (!handlers.some((one) => one.name === name && one.from <= created)) return false
 
   const everTaken = handlers.map((one) => one.name)
-  const rivals = possibleRenames(worker, type, [name], everTaken).map(({ other }) => other)
+  const rivals = rivalPairs(worker, type, [name], everTaken).map(({ other }) => other)
   if (!rivals.some((other) => accepted.includes(other))) return false
 
   return worker.manifests.some((version) => {

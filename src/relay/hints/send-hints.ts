@@ -22,8 +22,8 @@ export type HintingRun = DispatchRun &
  */
 export const NEAR_MS = 70_000
 /**
- * After a hint has failed slowly, hints of its kind are skipped for this many milliseconds. Otherwise every batch could
- * have to wait for the send to time out.
+ * After a hint has failed slowly, hints of its kind are not sent for this many milliseconds. Otherwise every batch
+ * could have to wait for the send to time out.
  */
 const PAUSE_MS = 30_000
 /**

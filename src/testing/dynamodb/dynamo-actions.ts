@@ -63,7 +63,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
   const expressions = createExpressions({ Parameters })
   const parser = expressions.parse(Statement)
 
-  if (parser.skip('INSERT')) {
+  if (parser.takeIf('INSERT')) {
     parser.take('INTO')
     const table = tableOf(parser.name())
     parser.take('VALUE')
@@ -83,7 +83,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
     return { table, slot: table.slotOf(item), holds: (old) => !old, change, showsItem: false, refused: 'DuplicateItem' }
   }
 
-  const isDelete = parser.skip('DELETE')
+  const isDelete = parser.takeIf('DELETE')
   parser.take(isDelete ? 'FROM' : 'UPDATE')
   const table = tableOf(parser.name())
   const update = isDelete ? undefined : parser.update()

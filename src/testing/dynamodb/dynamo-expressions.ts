@@ -23,7 +23,7 @@ export function createExpressions(bindings: Bindings) {
   for (const name of ['ExpressionAttributeNames', 'ExpressionAttributeValues'] as const)
     if (bindings[name] && Object.keys(bindings[name]).length === 0) throw validationError(`${name} must not be empty`)
 
-  // PartiQL statements skip the check against `RESERVED_WORDS`, because PartiQL has a different list of reserved words.
+  // PartiQL statements omit the check against `RESERVED_WORDS`, because PartiQL has a different list of reserved words.
   const isStatement = 'Parameters' in bindings
   const left = new Set([...Object.keys(names), ...Object.keys(values)])
   let parameters = 0

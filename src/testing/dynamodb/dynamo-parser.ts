@@ -53,7 +53,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   /** The positions of the parentheses that were closed last. */
   let lastGroup = { open: -1, close: -1 }
 
-  const skip = (word: string): boolean => {
+  const takeIf = (word: string): boolean => {
     const isNext = tokens[at]?.length === word.length && tokens[at]?.toUpperCase() === word
     if (isNext) at += 1
     return isNext
@@ -68,7 +68,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
 
   const list = <Part>(read: () => Part): Part[] => {
     const all = [read()]
-    while (skip(',')) all.push(read())
+    while (takeIf(',')) all.push(read())
     return all
   }
 
@@ -116,19 +116,19 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
 
   const condition = (): Condition => {
     const all = [both()]
-    while (skip('OR')) all.push(both())
+    while (takeIf('OR')) all.push(both())
     if (all.length > 1) operators.push('OR')
     return (item) => all.some((one) => one(item))
   }
 
   const both = (): Condition => {
     const all = [term()]
-    while (skip('AND')) all.push(term())
+    while (takeIf('AND')) all.push(term())
     return (item) => all.every((one) => one(item))
   }
 
   const term = (): Condition => {
-    if (skip('NOT')) {
+    if (takeIf('NOT')) {
       operators.push('NOT')
       const inner = term()
       return (item) => !inner(item)
@@ -153,13 +153,13 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
 
   const comparison = (): Condition => {
     const one = operand()
-    if (isStatement && skip('IS')) {
-      const isThere = skip('NOT')
+    if (isStatement && takeIf('IS')) {
+      const isThere = takeIf('NOT')
       take('MISSING')
       return (item = {}) => (one.of(item) !== undefined) === isThere
     }
 
-    if (skip('IN')) {
+    if (takeIf('IN')) {
       operators.push('IN')
       const all = inBrackets(() => list(operand))
       if (all.length > MAX_IN_OPERANDS) throw validationError('The IN operator is provided with too many operands')
@@ -168,7 +168,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
 
     const operator = take().toUpperCase()
     const operands = [one, operand()]
-    if (operator === 'BETWEEN' && skip('AND')) operands.push(operand())
+    if (operator === 'BETWEEN' && takeIf('AND')) operands.push(operand())
     return test(COMPARISONS, operator, operands)
   }
 
@@ -188,12 +188,12 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   const update = (): Update => {
     const changes: Change[] = []
     const seen = new Set<string>()
-    for (let clause = CLAUSES.find(skip); clause !== undefined; clause = CLAUSES.find(skip)) {
+    for (let clause = CLAUSES.find(takeIf); clause !== undefined; clause = CLAUSES.find(takeIf)) {
       if (!isStatement && seen.has(clause))
         throw validationError(`The "${clause}" section can only be used once in an update expression`)
       seen.add(clause)
       do changes.push(change(clause))
-      while (skip(','))
+      while (takeIf(','))
     }
 
     if (changes.length === 0) unsupported(`it changes no attribute: ${text}`)
@@ -217,12 +217,12 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   /** Reads a value of an update: an operand, or the sum or difference of two. */
   const sum = (): Operand => {
     const one = operand(UPDATE_FUNCTIONS)
-    const sign = ['+', '-'].find(skip)
+    const sign = ['+', '-'].find(takeIf)
     return sign === undefined ? one : { of: bind(UPDATE_OPERATORS, sign, [one, operand(UPDATE_FUNCTIONS)]) }
   }
 
   return {
-    skip,
+    takeIf,
     take,
     name,
     list,

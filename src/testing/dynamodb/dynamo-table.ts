@@ -202,7 +202,7 @@ function sourceOf(schema: readonly KeySchemaElement[] = [], index?: IndexSetting
 
 /**
  * Adds an item to its partition in a table or index. Indexes are sparse, so an item that lacks one of the index's key
- * attributes is skipped.
+ * attributes is left out.
  */
 function place(source: TableOrIndex, slot: Slot, item: DynamoItem): void {
   if (!isIn(source, item)) return

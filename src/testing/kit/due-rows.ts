@@ -5,7 +5,7 @@ import { createRelay } from '../../relay/relay.ts'
 import type { RelayOptions } from '../../relay/run.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { bodyOf } from '../../table/read-row.ts'
-import { type RowKey, rowNames } from '../../table/row.ts'
+import { itemKey, type RowKey, rowNames } from '../../table/row.ts'
 import type { TypeRouter } from '../type-router.ts'
 import type { Source } from '../wait.ts'
 
@@ -56,8 +56,6 @@ function toListedRow({ pk, sk, type, due }: Record<string, AttributeValue>): Lis
   return { ...key, source: rowNames(key)?.source, type: type?.S, due: Number(due?.N) }
 }
 
-const keyOf = ({ pk, sk }: RowKey): Record<string, AttributeValue> => ({ pk: { S: pk }, sk: { S: sk } })
-
 export type DueRows = Source & {
   /** The bodies of the events whose type is removed, as far as a wait has met them. */
   readonly unrouted: () => readonly string[]
@@ -83,7 +81,7 @@ export function sendDueRows(
   const report = async (row: ListedRow): Promise<void> => {
     const name = JSON.stringify([row.pk, row.sk])
     if (met.has(name)) return
-    const { Item } = await client.send(new GetItemCommand({ TableName: tableName, Key: keyOf(row) }))
+    const { Item } = await client.send(new GetItemCommand({ TableName: tableName, Key: itemKey(row) }))
     met.set(name, { row, body: bodyOf(Item?.['body']) ?? '' })
     say(
       `No handler takes the type ${row.type} any more. As on AWS, its event stops its group for an hour, and then becomes a dead letter, unless the type is back by then. To drop such events, add the type to \`ignore\`.`,
@@ -104,7 +102,7 @@ export function sendDueRows(
 
     const Records = rows.map((row, n) => ({
       eventName: 'INSERT' as const,
-      dynamodb: { Keys: keyOf(row), SequenceNumber: String(n + 1) },
+      dynamodb: { Keys: itemKey(row), SequenceNumber: String(n + 1) },
     }))
     await relay({ Records })
     return [`${rows.length} rows that are due`]

@@ -5,17 +5,17 @@ import type { LocalAwsConnection } from '../lambda/connection.ts'
 const DAY_MS = 86_400_000
 
 /**
- * Plays the outbox table's TTL, because the engine does not see skipped time. Call the returned function with the
- * milliseconds of each skip, before the skip wakes any handler. Like TTL, it can be late: it scans
- * the table only once for each skipped day.
+ * Plays the outbox table's TTL, because the engine does not see the clock advance. Call the returned function with the
+ * milliseconds of each advance, before that wakes any handler. Like TTL, it can be late: it scans
+ * the table only once for each day that the clock advances.
  */
 export function createExpiry(connection: LocalAwsConnection): (ms: number) => Promise<void> {
-  let skipped = 0
+  let advancedMs = 0
   let scannedDay = 0
 
   return async (ms) => {
-    skipped += ms
-    const day = Math.floor(skipped / DAY_MS)
+    advancedMs += ms
+    const day = Math.floor(advancedMs / DAY_MS)
     if (day === scannedDay) return
     await deleteExpired(connection, connection.clock.now() + ms)
     scannedDay = day
@@ -26,7 +26,7 @@ async function deleteExpired({ dynamo, outboxTable }: LocalAwsConnection, at: nu
   const expired = {
     TableName: outboxTable,
     ExpressionAttributeNames: { '#expires': 'expires' },
-    // Round up as the expiry times are, so that skipping exactly the retention is enough.
+    // Round up as the expiry times are, so that advancing by exactly the retention is enough.
     ExpressionAttributeValues: { ':now': { N: String(Math.ceil(at / 1000)) } },
   }
   const isExpired = '#expires <= :now'

@@ -5,7 +5,7 @@ import { checkOptions, checkType, invalidSetting } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import type { RelayOptions } from '../../relay/run.ts'
 import { watchKeysOf } from '../../transaction/send/local-watch.ts'
-import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from '../clocks.ts'
+import { type AdvancingClock, advancingClock, scaledClock, type TimeScale } from '../clocks.ts'
 import { type AppTables, tableVariables } from '../dynamodb/app-tables.ts'
 import { checkPartiQl } from '../dynamodb/check-partiql.ts'
 import { type Engine, startDynamoEngine } from '../dynamodb/dynamo-engine.ts'
@@ -78,8 +78,8 @@ export type LocalAws = AsyncDisposable &
     readonly outboxTable: string
     readonly ledgerTable: string
     /**
-     * The test kit's clock, which can run faster than real time or skip ahead. Pass it to everything that has a `clock`
-     * option.
+     * The test kit's clock, which can run faster than real time or be advanced. Pass it to everything that has a
+     * `clock` option.
      */
     readonly clock: Clock
     /**
@@ -108,11 +108,11 @@ export type LocalAws = AsyncDisposable &
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
-     * Skips `ms` milliseconds, a whole number from 0 to ten years. Timers, retries and rate-limited events that become
-     * due on the way run in order, each at its time. Resolves when nothing runs any more. A wait inside an invocation
-     * is not skipped, such as the last few seconds before a rate limit allows a run.
+     * Advances the clock by `ms` milliseconds, a whole number from 0 to ten years. Timers, retries and rate-limited
+     * events that become due on the way run in order, each at its time. Resolves when nothing runs any more. A wait
+     * inside an invocation takes real time, such as the last few seconds before a rate limit allows a run.
      *
-     * Once for each skipped day, the outbox table's expired items are deleted, so that an old key can be used again. The
+     * Once for each day that the clock advances, the outbox table's expired items are deleted, so that an old key can be used again. The
      * ledger and your own tables keep theirs.
      *
      * From the first call until `stop`, the global `Date` is shifted and keeps ticking. All kits of a process share it,
@@ -121,8 +121,8 @@ export type LocalAws = AsyncDisposable &
      * pending event under `setSqsOutage`.
      *
      * Each timer or retry takes real time, so cancel recurring timers after a test. Throws `TIMED_OUT` if the whole call
-     * exceeds `timeoutMs`. Throws `INVALID_USE` with `speed`, or if `skipToNextEvent` has skipped time before the first
-     * call.
+     * exceeds `timeoutMs`. Throws `INVALID_USE` with `speed`, or if `skipToNextEvent` has advanced the clock before the
+     * first call.
      *
      * @example
      * import { createOutbox } from 'dynamodb-outbox'
@@ -187,7 +187,7 @@ export async function startLocalAws(options: LocalAwsOptions = {}): Promise<Loca
   checkType('setEnv', options.setEnv, 'boolean')
 
   const scale = { speed: options.speed ?? 1, origin: systemClock.now() }
-  const clock = skippingClock(withRealTimers(scaledClock(scale), scale.speed))
+  const clock = advancingClock(withRealTimers(scaledClock(scale), scale.speed))
 
   const engine = await startDynamoEngine(options.dynamoEndpoint)
   let sqsServer: SqsServer | undefined
@@ -203,7 +203,7 @@ export async function startLocalAws(options: LocalAwsOptions = {}): Promise<Loca
 type Parts = {
   readonly options: LocalAwsOptions
   readonly scale: TimeScale
-  readonly clock: SkippingClock
+  readonly clock: AdvancingClock
   readonly engine: Engine
   readonly sqsServer: SqsServer
 }
@@ -271,7 +271,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const watched = { sources: () => sources, activity: () => activity }
   const watchHeldGroups = createHeldGroupWatch(connection, sqsServer.queues)
   const idle = async (wait?: WaitOptions): Promise<void> => {
-    await waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
+    await waitUntilIdle({ ...watched, explain: () => explain(ADVANCE_TIME) }, wait)
     await watchHeldGroups()
   }
   const time = createLocalTime({
@@ -322,7 +322,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       lack,
       gaps,
       findQueue: queue,
-      hasSkipped: clock.hasSkipped,
+      hasAdvanced: clock.hasAdvanced,
       onRelay: (options) => {
         relay = options
       },
@@ -342,7 +342,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   }
 }
 
-const SKIP_THE_WAIT = 'To skip the wait for a retry, call aws.advanceTime(ms).'
+const ADVANCE_TIME = 'To end the wait for a retry, call aws.advanceTime(ms).'
 
 const OWN_CLOCK =
   'speed does not apply to a function of createConsumer without `clock: aws.clock`. Pass its options instead: aws.deliverTo({ name, handlers }).'

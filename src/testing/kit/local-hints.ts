@@ -52,14 +52,14 @@ export function connectHints(
  * delayed messages that invoke the relay when a timer is due.
  *
  * Those are dropped once `skipToNextEvent` has left `Date` behind. The app still computes times from `Date.now()`,
- * so after a skip of one day, a new timer for "in one hour" would look overdue and fire at once.
+ * so after an advance of one day, a new timer for "in one hour" would look overdue and fire at once.
  *
  * Retries are always queued, even during `setSqsOutage`. Most tests run no sweeper, which would send those rows on AWS.
  */
 export function createRelayHints(
   { sqs }: LocalAwsConnection,
   urls: HintUrls,
-  hasSkipped: () => boolean,
+  hasAdvanced: () => boolean,
   findQueue: (url: string) => LocalQueue,
 ): HintQueues {
   const hints = createSqsHints({ client: sqs, ...urls })
@@ -67,7 +67,7 @@ export function createRelayHints(
     ...hints,
     wakeUp: async (message, signal) => {
       const hint = readHint(message.body)
-      if (hint?.retry === undefined) return hasSkipped() ? undefined : hints.wakeUp?.(message, signal)
+      if (hint?.retry === undefined) return hasAdvanced() ? undefined : hints.wakeUp?.(message, signal)
 
       const queue = findQueue(urls.wakeUpQueueUrl)
       if (hint.retry.isLast && hint.retry.hop === STREAM_HOP) {

@@ -11,7 +11,7 @@ import { openHints } from '../../relay/hints/hint.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
 import { SCHEDULED_PREFIX } from '../../table/row.ts'
-import type { SkippingClock } from '../clocks.ts'
+import type { AdvancingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { createDateShift } from '../shifted-date.ts'
 import { type IdleProbe, type Source, timeoutOf, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
@@ -19,7 +19,7 @@ import { createExpiry } from './expired-items.ts'
 import type { Progress } from './progress.ts'
 import { readDueTimes } from './start-parts.ts'
 
-/** The kit's two ways to skip time. `LocalAws` describes them. */
+/** The kit's two ways to advance the clock. `LocalAws` describes them. */
 type LocalTime = {
   readonly advanceTime: (ms: number, options?: WaitOptions) => Promise<void>
   readonly skipToNextEvent: (options?: WaitOptions) => Promise<boolean>
@@ -28,7 +28,7 @@ type LocalTime = {
 }
 
 type Kit = Required<IdleProbe> & {
-  readonly connection: LocalAwsConnection & { readonly clock: SkippingClock }
+  readonly connection: LocalAwsConnection & { readonly clock: AdvancingClock }
   readonly idle: (options?: WaitOptions) => Promise<void>
   /** The options of the relay that was started last. */
   readonly relay: () => RelayOptions | undefined
@@ -36,14 +36,14 @@ type Kit = Required<IdleProbe> & {
   readonly progress: Progress
 }
 
-/** One call of `advanceTime`. `deadline` and `lastSkipAt` are values of `performance.now()`. */
+/** One call of `advanceTime`. `deadline` and `lastAdvanceAt` are values of `performance.now()`. */
 type Advance = {
   readonly ms: number
   readonly timeoutMs: number
   readonly deadline: number
-  skipped: number
+  advanced: number
   steps: number
-  lastSkipAt: number
+  lastAdvanceAt: number
 }
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -101,7 +101,7 @@ export function createLocalTime(kit: Kit): LocalTime {
       },
     }
 
-    // Let the sources that a skip has woken begin their invocations.
+    // Let the sources that an advance has woken begin their invocations.
     await nextImmediate()
     const sources = () => [...kit.sources().map(withoutWaits), timers]
     await waitUntilIdle({ sources, activity: kit.activity }, { timeoutMs: timeLeft(call) })
@@ -109,12 +109,12 @@ export function createLocalTime(kit: Kit): LocalTime {
     return timer
   }
 
-  /** Skips to whatever is due next. Returns false if it has skipped the rest of the time instead. */
+  /** Advances to the next due time. Returns false if it has advanced by the rest of the time instead. */
   const step = async (call: Advance): Promise<boolean> => {
     const timer = await settle(call)
     const next = Math.min(timer, ...kit.sources().map((source) => source.nextDue?.() ?? NEVER))
     const gap = Math.max(0, Math.ceil(next - clock.now()))
-    const left = call.ms - call.skipped
+    const left = call.ms - call.advanced
     const isDue = gap <= left
     if (isDue && timeLeft(call) === 0) throw new OutboxError('TIMED_OUT', 'More timers or retries are due.')
     const relay = isDue && timer === next ? relayFor('advanceTime') : undefined
@@ -122,9 +122,9 @@ export function createLocalTime(kit: Kit): LocalTime {
     const ms = Math.min(gap, left)
     await expireBefore(ms)
     shiftBy(ms)
-    call.skipped += ms
+    call.advanced += ms
     call.steps += 1
-    if (ms > 0) call.lastSkipAt = performance.now()
+    if (ms > 0) call.lastAdvanceAt = performance.now()
 
     if (relay !== undefined) await fireUntil(relay, timer)
     return isDue
@@ -134,7 +134,7 @@ export function createLocalTime(kit: Kit): LocalTime {
     advanceTime: async (ms, options = {}) => {
       const call = beginAdvance(ms, options)
       if (speed !== 1) throw new OutboxError('INVALID_USE', WITH_SPEED)
-      if (clock.hasSkipped()) throw new OutboxError('INVALID_USE', AFTER_SKIP)
+      if (clock.hasAdvanced()) throw new OutboxError('INVALID_USE', DATE_IS_BEHIND)
 
       const endTurn = await waitFor(shift.takeTurn, {
         timeoutMs: call.timeoutMs,
@@ -162,7 +162,7 @@ export function createLocalTime(kit: Kit): LocalTime {
       const relay = relayFor('skipToNextEvent')
       await expireBefore(Math.max(0, next - clock.now()))
       if (shift.isHeld()) shiftBy(Math.max(0, next - clock.now()))
-      else clock.skipTo(next)
+      else clock.advanceTo(next)
 
       await waitFor(async () => (await fireUntil(relay, next)) && (await nextTimer()) > next, {
         ...omitUndefined({ timeoutMs: wait?.timeoutMs }),
@@ -185,7 +185,7 @@ function beginAdvance(ms: number, options: WaitOptions): Advance {
   const timeoutMs = timeoutOf(options)
 
   const now = performance.now()
-  return { ms, timeoutMs, deadline: now + timeoutMs, skipped: 0, steps: 0, lastSkipAt: now }
+  return { ms, timeoutMs, deadline: now + timeoutMs, advanced: 0, steps: 0, lastAdvanceAt: now }
 }
 
 const timeLeft = ({ deadline }: Advance): number => Math.max(0, Math.ceil(deadline - performance.now()))
@@ -196,18 +196,18 @@ function withoutWaits(source: Omit<Source, 'stop'>): Omit<Source, 'stop'> {
 }
 
 function describeTimeout(call: Advance, progress: Progress, unfinished: string): string {
-  const { ms, timeoutMs, skipped, steps } = call
-  return `advanceTime timed out after ${timeoutMs} ms. It has skipped ${skipped} of ${ms} ms in ${steps} ${steps === 1 ? 'step' : 'steps'}. ${adviceFor(call, progress, unfinished)}`
+  const { ms, timeoutMs, advanced, steps } = call
+  return `advanceTime timed out after ${timeoutMs} ms. It has advanced ${advanced} of ${ms} ms in ${steps} ${steps === 1 ? 'step' : 'steps'}. ${adviceFor(call, progress, unfinished)}`
 }
 
 /** Chooses the advice by what has happened in the second half of the call. */
-function adviceFor({ timeoutMs, lastSkipAt }: Advance, progress: Progress, unfinished: string): string {
+function adviceFor({ timeoutMs, lastAdvanceAt }: Advance, progress: Progress, unfinished: string): string {
   const isRecent = (at: number): boolean => performance.now() - at <= timeoutMs / 2
   const isFinishing = isRecent(progress.finishedAt())
-  if (isRecent(lastSkipAt))
+  if (isRecent(lastAdvanceAt))
     return isFinishing
-      ? `${STILL_FINISHING} Each timer and each retry takes a step. Skip less time if events never stop, or cancel recurring timers.`
-      : 'Each timer and each retry takes a step. Skip less time, cancel recurring timers, or raise timeoutMs.'
+      ? `${STILL_FINISHING} Each timer and each retry takes a step. Advance less time if events never stop, or cancel recurring timers.`
+      : 'Each timer and each retry takes a step. Advance less time, cancel recurring timers, or raise timeoutMs.'
   return isFinishing || isRecent(progress.returnedAt())
     ? `${STILL_FINISHING} If they never stop, look for a handler that keeps publishing events, or that schedules a time in the past.\n${unfinished}`
     : `Time cannot move while something runs or is due. Look for a handler that does not end, or that schedules a time in the past.\n${unfinished}`
@@ -224,6 +224,6 @@ const STILL_FINISHING = 'Events were still finishing, so raise timeoutMs, or tes
 const NEEDS_RELAY =
   'needs to know where the relay sends events. First call deliverTo, or startRelay with queue or routes.'
 const WITH_SPEED = 'advanceTime cannot be combined with speed. Remove that option from startLocalAws.'
-const AFTER_SKIP =
+const DATE_IS_BEHIND =
   'advanceTime cannot follow a skipToNextEvent that has left Date behind. Replace that call with advanceTime, or call advanceTime(0) before it.'
 const STOPPED = 'advanceTime needs a running test kit. Await it before you call stop.'

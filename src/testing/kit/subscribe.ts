@@ -1,4 +1,4 @@
-import { askConsumer, SKIPPED_CALL } from '../lambda/ask-consumer.ts'
+import { askConsumer, BATCH_NOT_PASSED_ON } from '../lambda/ask-consumer.ts'
 import { type FunctionCode, ON_OUTLINE, runnerOf, type Watched } from '../lambda/connect-sources.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { isFailedStart, MAX_STARTS } from '../lambda/failed-start.ts'
@@ -29,7 +29,7 @@ export async function subscribe(
   try {
     const takes = await ask(1)
     // A function with its own batch loop is sound. Only a later outline shows that there is a consumer inside.
-    return { takes, mapping: takes === 'everything' ? { [ON_OUTLINE]: () => warn(SKIPPED_CALL) } : {} }
+    return { takes, mapping: takes === 'everything' ? { [ON_OUTLINE]: () => warn(BATCH_NOT_PASSED_ON) } : {} }
   } catch (error) {
     if (!isFailedStart(error)) warn(`${(error as Error).message} Until then, it gets events of every type.`)
     return { takes: 'everything', mapping: {} }

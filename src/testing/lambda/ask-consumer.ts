@@ -38,4 +38,4 @@ export const describeFailedCall = (error: string): string =>
   `${EMPTY_BATCH}, and that call failed: ${error}\nIf a wrapper reads \`event.Records[0]\`, let it accept \`undefined\` there, and still call the consumer.`
 
 /** The warning for a function that has called its consumer for an event, but not for the empty batch. */
-export const SKIPPED_CALL = `${EMPTY_BATCH}. This function did not pass it on, so it gets events of every type. Let your wrapper call the consumer even if \`event.Records\` is empty.`
+export const BATCH_NOT_PASSED_ON = `${EMPTY_BATCH}. This function did not pass it on, so it gets events of every type. Let your wrapper call the consumer even if \`event.Records\` is empty.`

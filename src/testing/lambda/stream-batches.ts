@@ -19,7 +19,7 @@ export type StreamSettings = {
   readonly batchSize?: number
   /** How long to collect records for a batch, in milliseconds on the test kit's clock. Default: 0. */
   readonly windowMs?: number
-  /** Records that match no pattern are skipped. Default: no filter. */
+  /** Records that match no pattern are ignored. Default: no filter. */
   readonly filter?: FilterPattern | readonly FilterPattern[]
   /** How many batches can run at the same time, 1–10. Records of one item stay in order. Default: 1. */
   readonly parallelization?: number

@@ -119,7 +119,7 @@ it.for<Deployment>([
       for (const [who, names] of Object.entries(handlers))
         expect(names?.toSorted(), `${who}, ${when}`).toEqual(getB.map((name) => `shop/${name}`))
       for (const [who, lacking] of Object.entries(lackRoutes)) expect(lacking, `${who}, ${when}`).toEqual(unrouted)
-      expect(doctor.skipped).toEqual(undefined)
+      expect(doctor.unchecked).toEqual(undefined)
       expect(verified.unchecked).toEqual(undefined)
       expect(verified.notes?.length ?? 0).toEqual(unrouted.length)
       await world.deliver({ type: 'b' })

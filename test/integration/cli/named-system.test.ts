@@ -93,7 +93,7 @@ it('`redrive --as` exits with 0 if it leaves its own dead letter, although anoth
   const redrive = () => type(`redrive --handler shop/charge --as shop/pay --yes ${BLUE}`)
 
   await discard('shop/pay')
-  expect(await redrive()).toMatchObject({ code: EXIT.ok, out: expect.stringContaining('1 left under the old name') })
+  expect(await redrive()).toMatchObject({ code: EXIT.ok, out: expect.stringContaining('1 left under the former name') })
   await discard('shop/charge')
   expect(await redrive()).toMatchObject({ code: EXIT.incomplete })
 })

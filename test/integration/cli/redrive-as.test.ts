@@ -89,7 +89,7 @@ it('`redrive --as` reports a dead letter that the new name has discarded, and it
     const { code, out, err } = await redrive(...flags)
     const text = `${out} ${err}`.replace(/\s+/g, ' ')
     expect(code).toBe(EXIT.ok)
-    expect(text).toContain('; 1 left under the old name.')
+    expect(text).toContain('; 1 left under the former name.')
     expect(text).toContain('`replay` with --handler shop/pay --with-discarded')
     expect(text).not.toMatch(/not selected|Nothing matches|No selected|do not run before/)
     await world.run()

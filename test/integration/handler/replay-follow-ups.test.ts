@@ -46,7 +46,7 @@ const rowsOf = (shop: WiredShop, type: string) => shop.outboxRows.items().filter
 const logged = (shop: WiredShop, text: string) => shop.logs.filter(({ message }) => `${message}`.includes(text))
 const reasons = async (shop: WiredShop) => (await listDeadLetters(shop.direct)).items.map(({ reason }) => reason)
 const REFUSED = expect.stringMatching(/nothing was written.*--with-events/)
-const generalWarnings = (shop: WiredShop) => logged(shop, 'this replay skips')
+const generalWarnings = (shop: WiredShop) => logged(shop, 'this replay withholds')
 
 describe('a handler with `eventsAgain`', () => {
   const handler = { eventsAgain: true }

@@ -276,6 +276,6 @@ describe('the outbox row parser `parseRow`', () => {
     const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
     const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
     const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => parseRow(image, regions).kind)
-    expect(kinds).toEqual(['settled', 'settled', 'skipped'])
+    expect(kinds).toEqual(['settled', 'settled', 'left-out'])
   })
 })

@@ -182,7 +182,7 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
       if (page === 4) outcomes = await outcomesOf(shop, AS)
     }
     await shop.run(MINUTE)
-    expect(outcomes).toMatchObject([{ outcome: 'kept', note: expect.stringContaining('under its old name') }])
+    expect(outcomes).toMatchObject([{ outcome: 'kept', note: expect.stringContaining('under its former name') }])
     expect(written).toEqual(ALL)
   })
 })

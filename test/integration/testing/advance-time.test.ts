@@ -77,9 +77,9 @@ describe('advanceTime', () => {
     await waitFor(() => run.mock.calls.length > 0)
     const message = await aws.advanceTime(DAY, { timeoutMs: 100 }).catch(String)
     end.resolve()
-    expect(message).toContain('skipped 0 of 86400000 ms in 0 steps')
+    expect(message).toContain('advanced 0 of 86400000 ms in 0 steps')
     expect(message).toContain('1 invocations of consumer')
-    expect(message).not.toContain('Skip less')
+    expect(message).not.toContain('Advance less')
   })
 
   it('times out as a whole under a lasting retryLater, and idle names it', async () => {
@@ -88,7 +88,7 @@ describe('advanceTime', () => {
     await aws.advanceTime(0)
     await expect(aws.idle({ timeoutMs: 1 })).rejects.toThrow('call aws.advanceTime(ms)')
     await expect(aws.advanceTime(365 * DAY, { timeoutMs: 500 })).rejects.toThrow(
-      /after 500 ms\. It has skipped \d+ of \d+ ms in \d+ step.*The handler shop\/run/s,
+      /after 500 ms\. It has advanced \d+ of \d+ ms in \d+ step.*The handler shop\/run/s,
     )
   })
 
@@ -114,7 +114,7 @@ describe('advanceTime', () => {
     )
     await write(aws, dueIn(HOUR))
     vi.spyOn(performance, 'now').mockImplementation(() => elapsed)
-    await expect(aws.advanceTime(DAY, { timeoutMs: 300 })).rejects.toThrow(/in 3 steps\. .* Skip less/)
+    await expect(aws.advanceTime(DAY, { timeoutMs: 300 })).rejects.toThrow(/in 3 steps\. .* Advance less/)
     await aws.advanceTime(HOUR)
     expect(hoursAhead()).toBe(4)
   })

@@ -12,7 +12,7 @@ import { listDeadLetters } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
-import { createManualClock, skippingClock } from '../../../src/testing/clocks.ts'
+import { advancingClock, createManualClock } from '../../../src/testing/clocks.ts'
 import { createFakeDynamo, type FakeDynamoOptions } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { createSqsService } from '../../../src/testing/sqs/sqs-server.ts'
@@ -90,8 +90,8 @@ export function openWiredShop({
   sqsEndpoint = 'http://sqs.invalid',
   ...firstDeployment
 }: Options = {}) {
-  const time = skippingClock({ ...createManualClock(), ...(seed !== undefined && { random: seededRandom(seed) }) })
-  const skip = (ms: number): void => time.skipTo(time.now() + Math.ceil(ms))
+  const time = advancingClock({ ...createManualClock(), ...(seed !== undefined && { random: seededRandom(seed) }) })
+  const skip = (ms: number): void => time.advanceTo(time.now() + Math.ceil(ms))
   const skipping: Clock = { ...time, sleep: async (ms) => skip(ms) }
   // A long sleep with a signal is a time limit, and must not make the time pass.
   const clock: Clock = { ...time, sleep: (ms, signal) => (signal && ms > 1000 ? time : skipping).sleep(ms, signal) }
@@ -198,7 +198,7 @@ export function openWiredShop({
       const since = clock.now()
       if (await deliver()) continue
       const next = Math.min(end, ...parts.map(({ queue }) => queue.nextVisibleAt(since) ?? end))
-      time.skipTo(next)
+      time.advanceTo(next)
       if (next === end) return
     }
     throw new Error('the consumer never comes to rest')

@@ -6,7 +6,7 @@ import { createChildClock, startFastForward } from '../../../src/cli/demo/fast-f
 import type { Message } from '../../../src/consumer/message.ts'
 import type { VisibilityOutcome } from '../../../src/consumer/queue.ts'
 import { returnToQueue } from '../../../src/consumer/visibility.ts'
-import { skippingClock } from '../../../src/testing/clocks.ts'
+import { advancingClock } from '../../../src/testing/clocks.ts'
 import { createFunction } from '../../../src/testing/lambda/function.ts'
 import type { LambdaContext } from '../../../src/testing/lambda-events.ts'
 
@@ -21,7 +21,7 @@ it.each(['DynamoDB', 'SQS', 'a child process'] as const)(
       begun.resolve()
       return response.promise
     }
-    const clock = skippingClock(systemClock)
+    const clock = advancingClock(systemClock)
     const dynamo = new DynamoDBClient({ requestHandler: { handle } })
     const sqs = new SQSClient({ requestHandler: { handle } })
     const { include, realTimeOf } = startFastForward({ clock, dynamo, sqs }, new AbortController().signal)
@@ -53,9 +53,9 @@ function openChild(outcome: VisibilityOutcome) {
   vi.spyOn(systemClock, 'random').mockReturnValue(0.5)
   vi.spyOn(systemClock, 'sleep').mockRejectedValue(REAL_WAIT)
 
-  const { clock, follow, skipBackoff } = createChildClock()
+  const { clock, follow, withoutBackoff } = createChildClock()
   const plain = { setVisibility: async () => [outcome], deadLetter: vi.fn() }
-  return { clock, follow, plain, queue: skipBackoff(plain) }
+  return { clock, follow, plain, queue: withoutBackoff(plain) }
 }
 
 it("a child process skips its backoff while SQS is down, and returns to the parent's time afterwards", async () => {

@@ -78,7 +78,7 @@ describe("the relay's parser for DynamoDB stream records", () => {
     ['a null record', null as never],
     ['a record whose `dynamodb` property is null', { eventName: 'INSERT', dynamodb: null } as never],
   ])('skips %s', (_, odd) => {
-    expect(readRecord(odd, at).kind).toBe('skip')
+    expect(readRecord(odd, at).kind).toBe('ignored')
   })
 
   it('returns "unreadable" if the key is missing or malformed', () => {

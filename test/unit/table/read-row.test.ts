@@ -43,7 +43,7 @@ describe('parsing an outbox row', () => {
   it('recognizes rows that the relay must not send, such as those from another Region', () => {
     expect(read(relayedRow(unorderedRow('k'))).kind).toBe('settled')
     expect(read(deadRow(unorderedRow('k'))).kind).toBe('settled')
-    expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('skipped')
+    expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('left-out')
     expect(read(unorderedRow('k', { extra: { v: { N: '2' } } })).kind).toBe('newer')
     expect(read(unorderedRow('k', { region: 'eu-west-1' })).kind).toBe('elsewhere')
     expect(parseRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')

@@ -11,10 +11,10 @@ import {
   groupAddress,
   Loading,
   nameOf,
-  SkippedCheckNotes,
   StateLabel,
   Table,
   Time,
+  UncheckedNotes,
   useAbout,
 } from '../parts.tsx'
 
@@ -87,7 +87,7 @@ function Groups({ find }: { readonly find: string }) {
           </a>
         </p>
       ))}
-      <SkippedCheckNotes parts={data.value?.unchecked} />
+      <UncheckedNotes parts={data.value?.unchecked} />
     </>
   )
 }
@@ -126,7 +126,7 @@ function Found({ find }: { readonly find: string }) {
         </p>
       )}
       {isCut && <p class="note">There are more events than were searched. Enter a source and a whole key.</p>}
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
     </>
   )
 }

@@ -7,7 +7,7 @@ import type { LimitStatus } from '../../../ops/status/limits.ts'
 import type { ApiResponses, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
 import { pausedText } from '../../views/paused-text.ts'
 import { useApi } from '../api-client.ts'
-import { eventAddress, Name, NameList, SkippedCheckNotes, StateLabel, useAbout } from '../parts.tsx'
+import { eventAddress, Name, NameList, StateLabel, UncheckedNotes, useAbout } from '../parts.tsx'
 import { PauseButton } from '../pause-button.tsx'
 import { StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
@@ -122,7 +122,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
           ? 'Arrows show where events have gone.'
           : `Arrows show the routes, and where events have gone${map.sampled ? ' in a sample of the ledgers' : ''}.`}
       </p>
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
     </>
   )
 }

@@ -18,10 +18,10 @@ import {
   Name,
   NextPageLink,
   nameOf,
-  SkippedCheckNotes,
   StateLabel,
   Table,
   Time,
+  UncheckedNotes,
 } from '../parts.tsx'
 import { ResumeAdvice } from '../pause-button.tsx'
 import { ResolveButtons } from '../resolve-buttons.tsx'
@@ -91,7 +91,7 @@ function DeadLetters() {
             none that another process is reading. Its count can also be a minute old.
           </p>
         )}
-        <SkippedCheckNotes parts={unchecked} />
+        <UncheckedNotes parts={unchecked} />
         <NextPageLink path="/dead-letters" after={next} />
       </section>
     </>

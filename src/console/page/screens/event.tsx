@@ -23,8 +23,8 @@ import {
   NameList,
   Notes,
   Sentence,
-  SkippedCheckNotes,
   StateLabel,
+  UncheckedNotes,
   useAbout,
 } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
@@ -109,7 +109,7 @@ function EventOf() {
             <Timeline events={event.timeline} current={event.id} />
             <Others event={event} />
             <Pages event={event} />
-            <SkippedCheckNotes parts={event.unchecked} />
+            <UncheckedNotes parts={event.unchecked} />
           </section>
           <section>
             <h2>Event</h2>

@@ -10,10 +10,10 @@ import {
   groupAddress,
   Loading,
   Name,
-  SkippedCheckNotes,
   StateLabel,
   Table,
   Time,
+  UncheckedNotes,
   useAbout,
 } from '../parts.tsx'
 
@@ -73,7 +73,7 @@ function GroupOf() {
           </nav>
         )}
         <p class="note">Relayed rows expire, by default after 21 days. Then only events that have failed are listed.</p>
-        <SkippedCheckNotes parts={unchecked} />
+        <UncheckedNotes parts={unchecked} />
       </section>
     </>
   )

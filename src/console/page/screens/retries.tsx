@@ -20,10 +20,10 @@ import {
   Name,
   NextPageLink,
   nameOf,
-  SkippedCheckNotes,
   StateLabel,
   Table,
   Time,
+  UncheckedNotes,
   useAbout,
 } from '../parts.tsx'
 import { PauseButton } from '../pause-button.tsx'
@@ -85,7 +85,7 @@ function Retries() {
       >
         {(shown) => shown.map(({ key, first, all }) => <Alike key={key} first={first} all={all} />)}
       </TruncatedList>
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
       <NextPageLink path="/retries" after={next} />
     </>
   )

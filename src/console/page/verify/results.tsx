@@ -12,7 +12,7 @@ import {
 } from '../../../ops/verify/format-findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { ErrorAlert, eventAddress, NameList, nameOf, Sentence, SkippedCheckNotes, Table, Time } from '../parts.tsx'
+import { ErrorAlert, eventAddress, NameList, nameOf, Sentence, Table, Time, UncheckedNotes } from '../parts.tsx'
 import { OvertakenGroups, RepairButtons } from './repair-buttons.tsx'
 
 type RunResultProps = {
@@ -86,7 +86,7 @@ function Counts({ result, run }: { readonly result: VerifyResult; readonly run: 
           <Sentence text={line} />
         </p>
       ))}
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
     </>
   )
 }
@@ -120,7 +120,7 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
         </p>
       )}
       {unknown > 0 && <p>Cannot be followed: {unknown.toLocaleString('en')}. Check now to see why.</p>}
-      <SkippedCheckNotes parts={unchecked} />
+      <UncheckedNotes parts={unchecked} />
       <Losses {...verified} />
       {unaccounted > 0 && <RepairButtons />}
     </section>

@@ -7,8 +7,9 @@ import type { WiredConsumer } from '../../wiring/wiring.ts'
 import type { ReplayWarning } from './kinds.ts'
 
 /*
- * A replay skips follow-up events unless `withEvents` is set, so each choice is wrong for some events. A handler with
- * `eventsAgain` never skips them. The ledger does not record that option, so these texts must hold with and without it.
+ * A replay withholds follow-up events unless `withEvents` is set, so each choice is wrong for some events. A handler
+ * with `eventsAgain` never withholds them. The ledger does not record that option, so these texts must hold with and
+ * without it.
  */
 
 /** Whether a handler has written follow-up events for an event. */

@@ -278,7 +278,7 @@ it('`status` lists unrouted event types and interrupted replays', async () => {
   const { order, system, queue, clock, skip, where } = await open()
   const region = await engine.client.config.region()
   for (const key of ['1', '2']) await order(key, 'g')
-  expect((await checkRoutes(system)).skipped).toContain('the sweeper has not stored them yet')
+  expect((await checkRoutes(system)).unchecked).toContain('the sweeper has not stored them yet')
   const routes = [{ type: 'other', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
   await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
   const forgotten = expect.stringMatching(

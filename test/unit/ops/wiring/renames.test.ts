@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Manifest } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
-import { possibleRenames } from '../../../../src/ops/wiring/renames.ts'
+import { rivalPairs } from '../../../../src/ops/wiring/renames.ts'
 
 const version = (name: string, handlers: readonly string[]): Manifest => ({
   name,
@@ -19,6 +19,6 @@ it.each([
 ])("after a consumer's rename, a handler is paired %s", (_, handlers, pairs) => {
   const manifests = [version('store', handlers), version('shop', ['pay', 'mail'])]
   const names = handlers.map((name) => `store/${name}`)
-  const renames = possibleRenames({ manifests }, 'placed', names, ['shop/pay', 'shop/mail'])
+  const renames = rivalPairs({ manifests }, 'placed', names, ['shop/pay', 'shop/mail'])
   expect(renames.map(({ name, other }) => `${name.slice(6)} ${other.slice(5)}`)).toEqual(pairs)
 })

@@ -1,7 +1,7 @@
 import { valuesOf } from '../one-or-many.ts'
 import { type Selection, selectsRowsOnly } from '../selection.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ignoreUnlessRequired, type SkippedChecks } from '../unchecked.ts'
+import { ignoreUnlessRequired, type Unchecked } from '../unchecked.ts'
 import { consumersNamed } from './consumer-of.ts'
 import { handlersOf } from './handler-names.ts'
 import { readDeployedConsumers } from './wiring.ts'
@@ -10,10 +10,10 @@ import { readDeployedConsumers } from './wiring.ts'
  * The selections `relay` and `worker` mean dead outbox rows, but a consumer can have such a name too. This adds that
  * consumer to `unchecked`. It costs one query per ledger. If one fails, only the configured names are compared.
  */
-export async function noteSkippedConsumers(
+export async function noteLeftOutConsumers(
   system: CheckedSystem,
   select: Selection,
-  unchecked: SkippedChecks,
+  unchecked: Unchecked,
 ): Promise<void> {
   if (!selectsRowsOnly(select)) return
 

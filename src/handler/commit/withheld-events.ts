@@ -16,8 +16,8 @@ import { limitAfterStart, waitUntil } from '../timeout/request-limit.ts'
 import type { CommitOptions } from './commit-request.ts'
 
 /*
- * In the replay of a finished event, `ctx.commit` skips its events and cancels. May it still save its items? Not if the
- * data would change, and the event that reports the change would never exist. The first rule that applies decides.
+ * In the replay of a finished event, `ctx.commit` withholds its events and cancels. May it still save its items? Not if
+ * the data would change, and the event that reports the change would never exist. The first rule that applies decides.
  *
  *   1. It changes no item, or the handler says `eventsAgain: false`.                                sent
  *   2. Earlier runs have written each event, and left nothing to cancel.                            sent
@@ -32,9 +32,9 @@ import type { CommitOptions } from './commit-request.ts'
 type SendCommit = (request: CommitRequest) => Promise<CommitOutcome>
 
 const NOTHING_WRITTEN = `this replay would save items without an event or cancel that no earlier run has written, so nothing was written. To write both, discard this dead letter, and replay it by id with --with-events --with-discarded. Or set \`eventsAgain\` and redrive it: true writes both in every replay, and false only the items. Neither moves an event that has a \`key\`: cancel that key, and use a \`timer\``
-const SKIPPED = 'the handler has finished this event before, so its events and cancels are not written again'
-const SKIPS =
-  'this replay skips the cancels of ctx.commit, and the events of a commit without items. If the first run left them out, replay with --with-events'
+const WITHHELD = 'the handler has finished this event before, so its events and cancels are not written again'
+const MAY_MISS =
+  'this replay withholds the cancels of ctx.commit, and the events of a commit without items. If the first run left them out, replay with --with-events'
 
 const MAX_LOGGED_TYPES = 10
 /** A replayed page usually has the events of the earlier page with its number, so the first read is small. */
@@ -53,7 +53,7 @@ class RefusedReplay extends OutboxError {
 export const refusesReplay = (thrown: unknown): boolean => propertyOf(thrown, 'kind') === 'refused-replay'
 
 /** Builds the result of such a commit, in which each event and cancel is `skipped`. */
-export function skippedResult({ events = [], cancels = [] }: CommitOptions): CommitResult {
+export function withheldResult({ events = [], cancels = [] }: CommitOptions): CommitResult {
   const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const) }
   if (cancels.length === 0) return result
   return { ...result, cancels: cancels.map((one, n) => ({ ...checkCancel(one, `cancels[${n}]`), status: 'skipped' })) }
@@ -63,7 +63,7 @@ export function skippedResult({ events = [], cancels = [] }: CommitOptions): Com
  * Returns undefined if such a commit may be sent. Otherwise it returns the outcome of a failed condition or read, or
  * throws a {@link RefusedReplay}.
  */
-export async function checkSkipped(
+export async function checkWithheld(
   dependencies: AttemptDependencies,
   attempt: Attempt,
   items: readonly ClientWrite[],
@@ -184,8 +184,8 @@ const changesItems = (items: readonly ClientWrite[]): boolean =>
 /** Whether the handler says `eventsAgain: false`, and so wants only its items. */
 const isDeclared = ({ job }: Attempt): boolean => job.kind === 'run' && job.eventsAgain === false
 
-/** Logs what such a commit has skipped, without keys or data. It warns once of what {@link checkSkipped} may miss. */
-export function logSkipped(
+/** Logs what such a commit has withheld, without keys or data. It warns once of what {@link checkWithheld} may miss. */
+export function logWithheld(
   dependencies: AttemptDependencies,
   attempt: Attempt,
   items: readonly ClientWrite[],
@@ -194,9 +194,9 @@ export function logSkipped(
   if (events.length + cancels.length === 0) return
 
   const counts = { events: events.length, cancels: cancels.length }
-  attempt.logger.info(SKIPPED, counts)
+  attempt.logger.info(WITHHELD, counts)
   if (isDeclared(attempt) || (cancels.length === 0 && changesItems(items))) return
-  warnOnce(dependencies, attempt, SKIPS, { ...counts, types: typesOf(events) })
+  warnOnce(dependencies, attempt, MAY_MISS, { ...counts, types: typesOf(events) })
 }
 
 function typesOf(events: readonly unknown[]): string[] {
