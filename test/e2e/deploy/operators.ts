@@ -73,8 +73,6 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
   await requestMails('order/18', ['order/18'])
   await expectDead(2)
   await deleteShopItem('BLOCKED#order/18')
-  await follow('docs/operate/dead-letters.md#redrive-dead-letters', shop)
-  await follow('docs/operate/dead-letters.md#is-it-safe-to-redrive', shop)
   await follow('docs/operate/dead-letters.md#redrive-the-events', shop)
   await expectEffects({ 'order/18': 'MAIL 1' })
   await expectDead(1)

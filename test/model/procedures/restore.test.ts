@@ -4,7 +4,8 @@ import { DAY, MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
 import { eventOf, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
-import type { Order } from './harness/stack.ts'
+import type { DeployedConsumer, Order } from './harness/stack.ts'
+import { openMove } from './moving.ts'
 
 /** Takes a backup between transactions, because it would have only a part of one that is in progress. */
 async function backUp(shop: Shop, table: string) {
@@ -19,6 +20,8 @@ async function backUp(shop: Shop, table: string) {
 
 const [SEED = 1] = SEEDS
 const LEDGER = 'operate/restore.md#restore-a-ledger'
+const REPAIR = 'verify --after-seconds 0 --repair'
+const REPLAY = 'replay --missing --source shop --handler shop/confirm --from 2d --scan'
 const nothing = async (): Promise<void> => {}
 
 /** What a test does before the backup, between the backup and the restore, and in the restored table. */
@@ -28,7 +31,7 @@ describe('restoring the outbox table', () => {
   /** `deployed` runs when the stack uses the restored table, but before anything is started again. */
   type OutboxHooks = Hooks & { readonly deployed?: () => Promise<unknown> }
 
-  /** Plays the first six steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
+  /** Plays the first seven steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
   async function restore(
     shop: Shop,
     { before = nothing, meanwhile = nothing, repeat = nothing, deployed = nothing }: OutboxHooks = {},
@@ -72,7 +75,7 @@ describe('restoring the outbox table', () => {
 
   it.each(SEEDS)('has each effect once, if the timers are set again (seed %i)', async (seed) => {
     const { shop, page, lost } = await restore(openShop(seed))
-    page.says('Set each [recurring timer](../guides/timers.md#recurring-timers) again')
+    page.says('Set each recurring timer again')
     await shop.perform(() => shop.publish(shop.app.stockCheck(100)))
     page.says('Write the lost ones again from your own data')
     const timers = lost.map(({ type, name, n, at }) => eventOf(type, { name, n }, { deliverAt: at + REMINDER_MS }))
@@ -226,11 +229,11 @@ describe('restoring a ledger', () => {
     openShop(seed, (app) => ({ consumers: { shop: { handlers: [...withKeys(app), ...more(app)] } } }))
 
   type Steps = Hooks & {
-    /** The handlers of step 3. `isDone` tells whether they have had an effect for this order before. */
+    /** The handlers of step 4. `isDone` tells whether they have had an effect for this order before. */
     readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
     /** Runs before the dead-letter queue is purged. */
     readonly rescue?: () => Promise<unknown>
-    /** Step 8 discards by id with these flags, instead of by source and key. */
+    /** Step 10 discards by id with these flags, instead of by source and key. */
     readonly discardsById?: string
     /** The step or flag that is left out. */
     readonly mistake?: 'queue' | 'dead-letter queue' | '--handler'
@@ -241,7 +244,6 @@ describe('restoring a ledger', () => {
     const { before = nothing, meanwhile = nothing, rescue = nothing, repeat = nothing, change, mistake } = steps
     const { app, record, traffic } = shop
     const page = await shop.read(LEDGER)
-    const repair = await shop.read('operate/lost-events.md#after-a-queue-was-purged')
     await shop.start()
     await before()
     const backup = await backUp(shop, 'shop-ledger')
@@ -283,9 +285,9 @@ describe('restoring a ledger', () => {
     await rescue()
     page.says('Purge the dead-letter queue')
     if (mistake !== 'dead-letter queue') shop.queuesOf('shop').deadLetters.purge()
-    page.says('(lost-events.md#after-a-queue-was-purged)')
-    await repair.next('verify --after-seconds 0 --repair --yes', mistake === 'queue' ? 1 : 0)
-    if (mistake === 'queue') await page.confirm('verify --after-seconds 0 --repair --out-of-order')
+    page.says(`\`npx dynamodb-outbox ${REPAIR}\``)
+    await page.type(`${REPAIR} --yes`, mistake === 'queue' ? 1 : 0)
+    if (mistake === 'queue') await page.type(`${REPAIR} --out-of-order --yes`)
     const only = mistake === '--handler' ? '' : '--handler shop/confirm'
     const unwanted = steps.discardsById ? `${idOf(shop, 'unwanted')} ${steps.discardsById}` : 'shop unwanted --related'
     await page.type(`discard ${unwanted} ${only} --reason test --yes`)
@@ -316,6 +318,64 @@ describe('restoring a ledger', () => {
     expect({ ...audit, twice: audit.twice?.toSorted() }).toEqual({
       twice: charged.map((name) => `prepare-parcel ${name}`).sort(),
       late: expect.arrayContaining(['charge redone', 'confirm redone']),
+    })
+  })
+
+  describe.each(['before', 'after'])('a handler has moved to another consumer %s the restore point', (when) => {
+    /** Plays the steps up to the repair. No event is queued or dead, so there is nothing to purge. */
+    async function restoreSharedLedger() {
+      const shop = openShop(SEED, (app) => ({ consumers: { shop: { handlers: withKeys(app).slice(0, 2) } } }))
+      const page = await shop.read(LEDGER)
+      const place = (name: string) => shop.place('own', name).then(() => shop.pass(MINUTE, 0))
+      const deployBoth = (change: Partial<DeployedConsumer>) =>
+        shop.deploy({ consumers: { shop: change, Mail: change } })
+      const moveConfirm = async () => {
+        const move = await openMove(shop, ({ name }) => name === 'confirm')
+        await move.addConsumer()
+        await move.drain()
+        await move.switchOver()
+      }
+
+      shop.traffic.isOn = false
+      await place('kept')
+      if (when === 'before') await moveConfirm()
+      const backup = await backUp(shop, 'shop-ledger')
+      await place('first')
+      if (when === 'after') await moveConfirm()
+      await place('second')
+      await shop.pass(5 * MINUTE, 0)
+
+      page.says('as after you have moved a handler, do each step for all of them')
+      await deployBoth({ isEnabled: false })
+      shop.table('restored', 'ledger', backup.items)
+      const since = shop.record.effects.splice(backup.effects)
+      shop.record.effects.push(...since.filter(({ effect }) => effect === 'prepare-parcel'))
+      await deployBoth({ ledgerTable: 'restored' })
+      await shop.pass(10 * MINUTE, 0)
+      return { shop, page, enable: () => deployBoth({ isEnabled: true }) }
+    }
+
+    it('has each effect once and in order, if the repair has `--force`', async () => {
+      const { shop, page, enable } = await restoreSharedLedger()
+      if (when === 'after') {
+        page.says(`\`npx dynamodb-outbox ${REPLAY}\``)
+        await page.type(`${REPLAY} --yes`)
+      }
+      expect((await page.type(REPAIR, 1)).words).toContain('is younger than')
+      page.says('take the restored table for an empty one | Add `--force`')
+      await page.type(`${REPAIR} --force --yes`)
+      await enable()
+      expect(await shop.finish()).toEqual({})
+    })
+
+    it('keeps events of the moved handler without `--force`', async () => {
+      const { shop, page, enable } = await restoreSharedLedger()
+      await page.type(`${REPAIR} --yes`, 1)
+      await enable()
+      await shop.pass(5 * MINUTE, 0)
+      const texts = shop.record.effects.map(({ text }) => text)
+      expect(texts).toContain('charge second')
+      expect(texts).not.toContain('confirm second')
     })
   })
 
