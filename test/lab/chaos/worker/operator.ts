@@ -1,5 +1,7 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import type { Event } from '../../../../src/index.ts'
+import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
+import { createResumption } from '../../../../src/ops/holds/resumption.ts'
 import * as ops from '../../../../src/ops/index.ts'
 import { bodyOf } from '../../../../src/table/read-row.ts'
 import { eventRowKey, itemKey } from '../../../../src/table/row.ts'
@@ -26,18 +28,35 @@ export async function redrive(processContext: ProcessContext, share: number): Pr
     if (queue !== undefined && state === 'dead')
       note({ kind: 'letter', id, handlers: handler === 'sqs' ? [] : [handler], attempts, queue })
   }
-  if (share === 1) {
-    for (const handler of RENAMED) {
-      const select = { handler: nameIn('old', handler) }
-      await ops.redrive(system, { select, as: nameIn('new', handler), by, outOfOrder: true })
-    }
-    return void (await ops.redrive(system, { select: { all: true }, by, outOfOrder: true }))
-  }
+  if (share === 1) return redriveAll(system)
 
   // Once the old version is gone, a message for its name would wait for ten minutes.
   const ofOldName = new Set(items.flatMap(({ id, handler }) => (handler === nameIn('old', 'plain/book') ? id : [])))
   const ids = [...new Set(items.map(({ id }) => id))].filter((id) => trueClock.random() < share && !ofOldName.has(id))
   if (ids.length > 0) await ops.redrive(system, { select: { ids }, by, outOfOrder: true })
+}
+
+/**
+ * Follows "Rename a handler" in docs/guides/changes.md. It discards an event that the former name has finished, but does
+ * not note that. So the audit still demands its effect, and fails if the command was wrong.
+ */
+async function redriveAll(system: ops.OutboxSystem): Promise<void> {
+  for (const handler of RENAMED) {
+    const select = { handler: nameIn('old', handler) }
+    await ops.redrive(system, { select, as: nameIn('new', handler), by, outOfOrder: true })
+  }
+
+  const outcomes: ops.RedriveOutcome[] = []
+  await ops.redrive(system, { select: { all: true }, by, outOfOrder: true, onOutcome: (one) => outcomes.push(one) })
+  for (const { id, handler: listedUnder, note = '' } of outcomes) {
+    const [, handler] = /finished it\. If (\S+) does/.exec(note) ?? []
+    if (handler === undefined) continue
+    const options = { handler, by, reason: 'already done', onEstimate: () => true }
+    await stopListed(system, { ids: [id] }, options, createResumption(), 'unfinished')
+    // A worker's handlers share one dead row.
+    if (listedUnder === 'worker')
+      await ops.redrive(system, { select: { ids: [id], handler }, by, outOfOrder: true, force: true })
+  }
 }
 
 /** The last step of "Rename a handler" in docs/guides/changes.md. */
