@@ -19,6 +19,8 @@ const REFERENCED: readonly string[] = [
   'docs/guides/changes.md#remove-a-handler',
   'docs/guides/changes.md#rename-a-handler',
   'docs/guides/changes.md#roll-back',
+  'docs/guides/changes.md#send-missed-events',
+  'docs/guides/changes.md#split-a-handler',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
   'docs/guides/recipes.md#one-service-for-an-api-and-a-handler',

@@ -46,7 +46,7 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
   await follow('docs/operate/lost-events.md#after-a-queue-was-purged', shop)
   await expectEffects({ ...mailsAsked(2), lost: repaired })
   await purgeMails('purged')
-  await follow('docs/operate/lost-events.md#events-that-verify-cannot-follow', shop)
+  await follow('docs/guides/changes.md#send-missed-events', shop)
   await expectEffects({ ...mailsAsked(2), lost: repaired, purged: repaired })
 
   const effects = { ...mailsAsked(2), lost: repaired, purged: repaired, later: 'MAIL 1' }

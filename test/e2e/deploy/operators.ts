@@ -19,6 +19,15 @@ const LONG = 'long'.repeat(200)
 /** The sample's names for the event and the handler of the runbook's fan-out. */
 const FAN_OUT = { 'campaigns spring': 'shop order/20', 'mail/send': 'shop/send-confirmation' }
 
+/** The sample's names for the handlers that the guide to changes renames or splits. `shop/confirm` is not deployed. */
+const CHANGED = {
+  'shop/take-payment': 'shop/send-confirmation',
+  'shop/notify --': 'shop/confirm --',
+  'shop/notify': 'shop/send-confirmation',
+  'shop/send-mail': 'shop/send-confirmation',
+  'shop/send-sms': 'shop/cancel-unpaid',
+}
+
 /** For the pages that print a redrive only as a dry run. */
 const CONFIRMED = { ' redrive ': ' redrive --yes ' }
 
@@ -56,7 +65,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     'outbox-sweeper': await output('Sweeper'),
   })
   await follow('docs/reference/deployment.md#split-a-handlers-events-by-time', shop, { ...CONFIRMED, 'mail/': 'shop/' })
-  await follow('docs/guides/changes.md', shop, { ...CONFIRMED, 'shop/take-payment': 'shop/send-confirmation' })
+  await follow('docs/guides/changes.md', shop, { ...CONFIRMED, ...CHANGED })
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }

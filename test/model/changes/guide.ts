@@ -85,7 +85,7 @@ async function resolveDeadLetters(world: World, deployed: Handlers, departed: Ha
   }
 }
 
-/** "Send missed events", and steps 4 and 5 of "Roll back". */
+/** "Send missed events", and steps 6 and 7 of "Roll back". */
 async function sendMissed(world: World, added: Handlers, { last, from, sendsMissed, rollback }: Change) {
   const hasReturned = rollback === 'returned'
   if (hasReturned || world.runner === 'worker') await repair(world, doersOf(last))

@@ -62,7 +62,7 @@ describe('a consumer is renamed while a group is held', () => {
   it('the guide releases the group first', async () => {
     const site = await hold()
     const page = await site.read('charge', 'charge')
-    page.says('| rename the consumer | [Release its held groups]')
+    page.says('Before you rename a consumer, [release its held groups]')
     await site.type('redrive --all --yes')
     await site.shop.deploy({ consumers: { shop: { name: 'store' } } })
     await site.write('c:order.canceled')

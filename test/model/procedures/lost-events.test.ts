@@ -46,7 +46,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const page = await shop.read(PAGE)
     const { out } = await repairOutOfOrder(shop)
     await shop.pass(MINUTE)
-    page.says('The `replay` command that it prints')
+    page.says('The `replay` command that `verify` prints')
     await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --force --yes`)
     expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),
@@ -84,7 +84,8 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
       await order.type(
         `discard ${idOf(shop, 'lost')} --handler shop/charge --unfinished --reason canceled --scan --yes`,
       )
-      await (await shop.read(PAGE, { ...NAMES, '2h': '2h --out-of-order' })).confirm(command)
+      const names = { 'shop/send-confirmation': 'shop/confirm shop/charge', '2h': '2h --out-of-order' }
+      await (await shop.read(PAGE, names)).confirm(command)
       expect(await shop.redriveAndFinish()).toEqual({
         late: ['confirm lost'],
         never: ['charge lost', 'prepare-parcel lost'],

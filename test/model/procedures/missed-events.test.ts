@@ -81,7 +81,7 @@ describe('a handler has paid and then thrown, two days before the recovery from 
 
     const page = await shop.read(`${PAGE}#roll-back`, { '2h': deployedAt })
     const list = 'discard --handler shop/send-confirmation --retrying --reason "already done"'
-    page.says(`the dry run of \`${list}\` lists these events`)
+    page.says(`list the events that it had begun with the dry run of \`${list}\``)
     page.says("Use the handler's own name, even if the event is also a dead letter under `shop/-`")
     const begun = idOf(shop, 'begun')
     const listed = await page.type(list)
@@ -139,15 +139,13 @@ describe.each([
     await shop.pass(3 * MINUTE)
     const page = await shop.read(`${PAGE}#${section}`, { '2h': deployedAt, '--missing': '--missing --out-of-order' })
     page.says(advice)
-    page.says('leave out a handler whose work the older version did elsewhere')
+    page.says('Leave out a handler whose work other code has done')
     return { shop, page }
   }
 
   it('each order is paid once if that handler is left out, although `verify` counts its events as skipped', async () => {
     const { shop } = await moveThePayment()
-    expect((await shop.type('verify --after-seconds 60', 'any')).words).toContain('"Events that verify cannot follow"')
-    const named = await shop.read('operate/lost-events.md#events-that-verify-cannot-follow')
-    named.says('Leave out a handler whose work [another version did elsewhere]')
+    expect((await shop.type('verify --after-seconds 60', 'any')).words).toContain('"Send missed events"')
     expect(await shop.finish()).toEqual({ verify: [expect.stringContaining('shop/send-confirmation skipped')] })
   })
 

@@ -75,8 +75,8 @@ describe('events that no route has sent to a consumer are replayed while another
     await shop.place('own', 'second')
     await shop.pass(10 * MINUTE)
 
-    const page = await shop.read('operate/lost-events.md#events-that-verify-cannot-follow')
-    page.says('wait until every destination accepts events again, and `status` reports no old pending row')
+    const page = await shop.read('guides/changes.md#send-missed-events')
+    page.says('If order matters, also wait until `status` reports no old pending row')
     const pending = async () => (await shop.type('status', 'any')).words
     const replay = () => shop.type('replay --missing --source shop --handler books/book --from 2h --scan --yes', 'any')
     expect(await pending()).toMatch(/pending 2 rows, the oldest/)

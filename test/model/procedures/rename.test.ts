@@ -126,9 +126,7 @@ it("after a consumer's rename, `replay --missing` keeps what the old name has ha
   await shop.pass(3 * MINUTE, 0)
   await shop.deploy({ consumers: { shop: { name: 'store' } } }, { overlapMs: 3 * MINUTE })
   await shop.pass(3 * MINUTE)
-  const page = await shop.read('operate/lost-events.md', {
-    'shop/send-confirmation shop/reserve-stock': 'store/confirm',
-  })
+  const page = await shop.read('guides/changes.md#send-missed-events', { 'shop/send-confirmation': 'store/confirm' })
   expect(await shop.finish()).toEqual({})
   expect((await page.next('replay --missing', 1)).words).toContain('may repeat')
   expect(await shop.finish()).toEqual({})

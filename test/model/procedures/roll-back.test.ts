@@ -77,7 +77,7 @@ describe.each(SEEDS)('a new handler throws, and is rolled back for hours (seed %
     expect((await shop.type(`verify --after-seconds 0 ${flags}`, 1)).words).toContain('is awaited')
 
     shop.fix()
-    page.says('stop the producers of its types before step 2')
+    page.says('stop the producers of its types')
     await deploy(true)
     await page.confirm('redrive --handler shop/send-confirmation --handler')
     await shop.pass(MINUTE, 0)

@@ -90,13 +90,15 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     expect(shop.record.compare().never).not.toContain('charge behind')
 
     page.says('remove those types from `ignore`')
-    page.says('deploy the handler again, `resume` it, and [replay the missing events]')
+    page.says('deploy the handler again, `resume` it, and [send the missed events]')
     const handlers = [...others, app.confirm(), app.remind()]
     await shop.deploy({ consumers: { shop: { handlers, ignore: [] } } }, { orders: 2 })
     const missed = shop.record.compare().never.filter((text) => text.startsWith('confirm'))
     for (const name of names) await shop.type(`resume ${name} --yes`)
     await placeInGroup(shop, 'newer')
-    const replay = await shop.read('operate/lost-events.md', { ...NAMES, 'shop/reserve-stock': 'shop/remind' })
+    const replay = await shop.read('guides/changes.md#send-missed-events', {
+      'shop/send-confirmation': names.join(' '),
+    })
     const { words } = await replay.next('replay --missing', 1)
     expect(words).toContain('add --out-of-order')
     await replay.type(

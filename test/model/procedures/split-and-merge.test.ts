@@ -66,20 +66,17 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     await site.expectCalm()
   })
 
-  it.each([
-    ['a merge', ['charge', 'mail'], ['both:mail+charge']],
-    ['a split', ['both:mail+charge'], ['charge', 'mail']],
-  ])('%s that follows the guide from its start needs no flag', async (_, before, after) => {
-    const site = await openRenaming(runner, before)
+  it('a merge that follows the guide from its start needs no flag', async () => {
+    const site = await openRenaming(runner, ['charge', 'mail'])
     site.shop.app.refused.add('mail a')
     await site.write('a', 'b')
-    const page = await site.read(before.at(-1)?.split(':')[0] ?? '', after[0]?.split(':')[0] ?? '')
+    const page = await site.read('mail', 'both')
     page.says('their dead letters, and let their parked events run')
     site.shop.fix()
     await site.type('redrive --all --yes')
     await site.settle()
 
-    await site.deploy(after)
+    await site.deploy(['both:mail+charge'])
     await site.write('c')
     await page.confirm('redrive --handler shop/confirm --as')
     await page.confirm('redrive --handler shop/send-confirmation')

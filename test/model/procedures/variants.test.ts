@@ -90,7 +90,7 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   await shop.pass(3 * MINUTE, 1)
   const page = await shop.read(`${PAGE}#roll-back`, names)
   expect((await page.confirm('verify')).words).toContain('shop/remind did not get')
-  page.says('leave out a handler whose work the older version did elsewhere')
+  page.says('Leave out a handler whose work other code has done')
   await page.next('replay')
   const { late, ...rest } = await shop.finish()
   expect(kindsOf(late)).toEqual(['survey'])

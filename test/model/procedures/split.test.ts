@@ -1,0 +1,116 @@
+import { describe, expect, it } from 'vitest'
+import type { Typed } from './harness/shell.ts'
+import { firstId, openRenaming, printed, RUNNERS } from './renaming.ts'
+import { WORKER_FLAGS } from './worker-shop.ts'
+
+/* The steps of "Split a handler", as they are printed. The event `a` has failed, and `b` is behind it in its group. */
+
+type Site = Awaited<ReturnType<typeof openRenaming>>
+
+const NAMES = ['send-mail', 'send-sms']
+const PARTS = ['send-mail:mail', 'send-sms:sms']
+const ALL = ['mail a', 'mail b', 'mail c', 'sms a', 'sms b', 'sms c']
+
+function readSplit({ shop, owner }: Site, names: Record<string, string> = {}) {
+  const flags = owner === 'shop' ? '' : ` ${WORKER_FLAGS}`
+  return shop.read('guides/changes.md#split-a-handler', {
+    ...names,
+    'shop/': `${owner}/`,
+    ...Object.fromEntries(['redrive', 'dead-letters', 'discard'].map((command) => [command, command + flags])),
+  })
+}
+
+/** Types a command, and adds `--out-of-order` if it keeps an overtaken event. */
+async function send(site: Site, line: string): Promise<Typed> {
+  const { words } = await site.shop.type(line, 'any')
+  const late = words.includes('add --out-of-order') ? '--out-of-order' : ''
+  return site.shop.type(`${line} ${late} --yes`, 'any')
+}
+
+/** Steps 5 and 6. */
+async function moveTo(site: Site, name: string): Promise<void> {
+  const page = await readSplit(site, { 'send-mail': name })
+  const moved = await page.confirm('redrive --handler shop/notify --as', 'any')
+  if (!moved.words.includes('may do a part of its work')) return
+
+  page.says('Repeat it with `--force`')
+  const forced = await send(site, `redrive --handler shop/notify --as shop/${name} --force`)
+  await site.settle()
+  for (const replay of printed(forced, 'replay')) await send(site, replay)
+}
+
+/** Steps 3 to 9. `done` has the parts whose call for the event `a` has succeeded. */
+async function finishSplit(site: Site, done: readonly string[] = []): Promise<void> {
+  const page = await readSplit(site)
+  page.says('wait until each retry of `notify` has come due')
+  await site.settle()
+  const id = firstId(await page.next('dead-letters', 'any'))
+
+  page.says('`discard <id> --handler shop/send-mail --unfinished --scan --reason "already sent"`')
+  page.says('If no part needs the event, discard it for `shop/notify` too')
+  for (const name of done.length === NAMES.length ? [...done, 'notify'] : done)
+    await site.type(`discard ${id} --handler @${name} --unfinished --scan --reason "already sent" --yes`)
+
+  page.says('Choose one for which you have discarded nothing')
+  const whole = NAMES.find((name) => !done.includes(name))
+  for (const name of whole === undefined ? NAMES : [whole]) await moveTo(site, name)
+
+  await site.settle()
+  await page.confirm('redrive --handler shop/send-mail')
+  await site.settle()
+  await page.next('discard')
+  await site.expectCalm()
+}
+
+describe.each(RUNNERS)('in a %s', (runner) => {
+  async function openFailed(fault: 'refused' | 'failing'): Promise<Site> {
+    const site = await openRenaming(runner, ['notify:mail+sms'])
+    site.shop.app[fault].add('mail a')
+    await site.write('a', 'b')
+    return site
+  }
+
+  async function deployParts(site: Site): Promise<void> {
+    await site.deploy(PARTS)
+    site.shop.fix()
+    await site.write('c')
+  }
+
+  it('a split needs no flag if its dead letters were redriven first', async () => {
+    const site = await openFailed('refused')
+    site.shop.fix()
+    await (await readSplit(site)).confirm('redrive --handler shop/notify')
+    await site.settle()
+    await deployParts(site)
+    await finishSplit(site)
+    expect(site.effects().sort()).toEqual(ALL)
+  })
+
+  it('each part runs a held group in order if the producers are stopped', async () => {
+    const site = await openFailed('refused')
+    const page = await readSplit(site)
+    page.says('stop the producers until step 9')
+    await site.deploy(PARTS)
+    site.shop.fix()
+    await finishSplit(site)
+    await site.write('c')
+    const runsOf = (part: string) => site.effects().filter((effect) => effect.startsWith(part))
+    expect([...runsOf('mail'), ...runsOf('sms')]).toEqual(ALL)
+  })
+
+  describe.each([
+    ['a dead letter', 'refused'],
+    ['a retry', 'failing'],
+  ] as const)('with %s', (_, fault) => {
+    it.each([
+      ['each part runs each event once', [], []],
+      ['a part does not repeat a call that has succeeded', ['send-mail'], ['mail a']],
+      ['no part repeats an event whose calls have all succeeded', NAMES, ['mail a', 'sms a']],
+    ])('%s', async (_, done, leftOut: readonly string[]) => {
+      const site = await openFailed(fault)
+      await deployParts(site)
+      await finishSplit(site, done)
+      expect(site.effects().sort()).toEqual(ALL.filter((effect) => !leftOut.includes(effect)))
+    })
+  })
+})
