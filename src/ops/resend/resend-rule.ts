@@ -41,6 +41,10 @@ type SentEvent = Pick<UnfinishedEvent, 'key' | 'type' | 'handlers'>
 export type ResendRule = {
   /** Returns why the event must be kept, if it must. Call it for a group's events in order, before each is sent. */
   readonly check: (event: UnfinishedEvent) => Promise<Hazard | undefined>
+  /** The first half of `check`, which is rule 2. */
+  readonly checkRepeats: (event: UnfinishedEvent) => Promise<Hazard | undefined>
+  /** The second half of `check`. `found` is a reason to keep the event that is already known. */
+  readonly checkOrder: (event: SentEvent, found: Hazard | undefined) => Promise<Hazard | undefined>
   /** Applies only rule 4, and remembers nothing. */
   readonly isOvertaken: (event: SentEvent) => Promise<boolean>
   /** For an event that `check` has passed: the handlers in which it may still run after a later event. */
@@ -84,22 +88,26 @@ export async function createResendRule(
     return runsLate({ ...place, type }, handlers.filter(keepsOrder))
   }
 
-  const check: ResendRule['check'] = async (event) => {
+  const checkRepeats: ResendRule['checkRepeats'] = async (event) =>
+    (await repeats.check(event)) && !force ? 'may-repeat' : undefined
+
+  const checkOrder: ResendRule['checkOrder'] = async (event, found) => {
     const place = placeOf(event.key)
     const keep = (hazard: Hazard): Hazard => {
       if (place !== undefined) keptGroups.set(event.key.pk, hazard)
       return hazard
     }
 
-    // A follower is checked for repeats too, so that the warnings count all that `force` would run again.
-    const mayRepeat = await repeats.check(event)
     if (keptGroups.has(event.key.pk)) return keptGroups.get(event.key.pk)
-    if (mayRepeat && !force) return keep('may-repeat')
+    if (found !== undefined) return keep(found)
     if (place === undefined || !(await isOvertaken(event))) return undefined
 
     overtakenGroups.push(groupText(place))
     return keep('overtaken')
   }
+
+  // A follower is checked for repeats too, so that the warnings count all that `force` would run again.
+  const check: ResendRule['check'] = async (event) => checkOrder(event, await checkRepeats(event))
 
   const mayRunLate: ResendRule['mayRunLate'] = async ({ key, type, handlers }) => {
     const place = placeOf(key)
@@ -118,5 +126,5 @@ export async function createResendRule(
     ]
   }
 
-  return { check, isOvertaken, mayRunLate, warnings }
+  return { check, checkRepeats, checkOrder, isOvertaken, mayRunLate, warnings }
 }

@@ -1,5 +1,6 @@
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 import { nextHandlers } from '../wiring/version-history.ts'
@@ -17,6 +18,11 @@ import type { Loss, VerifyContext } from './context.ts'
 export type RepairTargets = {
   /** The handlers that a repair can resend the event to: they have not finished it, and are still deployed. */
   readonly handlers: readonly string[]
+  /**
+   * The consumers whose queues get the event, each with its part of `handlers`. A handler that has moved gets it through
+   * a namesake of the loss's `recipient`. Order must be kept in these queues, not in the one that has lost the event.
+   */
+  readonly receivers: ReadonlyMap<Recipient, readonly string[]>
   /** Whether a repair resends the event at all. */
   readonly isSent: boolean
   /** Whether the repair reaches every handler that has yet to finish the event. */
@@ -29,6 +35,10 @@ export function repairTargetsOf({ recipients }: VerifyContext, loss: Loss): Repa
   const type = loss.names?.type
   const subscribers = possibleSubscribers(recipient, recipients.routes ?? [], type)
   const hasMoved = (name: string): boolean => recipient.share?.isElsewhere(name, type) === true
+  const receiversOf = (names: readonly string[]): RepairTargets['receivers'] =>
+    names.length === 0
+      ? new Map([[recipient, []]])
+      : Map.groupBy(names, (name) => receiverOf(recipients.all, recipient, name, type))
 
   // If no handler has seen the event, the message names no handlers. The consumer then runs whichever handlers it has
   // for the type, so a renamed handler gets the event too. If it ignores the type, the message does no harm.
@@ -36,14 +46,15 @@ export function repairTargetsOf({ recipients }: VerifyContext, loss: Loss): Repa
     const mayHaveHandler = subscribers === 'unknown' || subscribers.length > 0 || unfinished.some(hasMoved)
     const isIgnored = recipient.nextVersion?.ignore.includes(type ?? '') === true
     const isSent = mayHaveHandler || isIgnored
-    return { handlers: unfinished, isSent, isWhole: isSent }
+    return { handlers: unfinished, receivers: receiversOf(unfinished), isSent, isWhole: isSent }
   }
 
   // `<consumer>/-` stands for all handlers of the consumer, so it is never removed.
   const isRemoved = (name: string): boolean =>
     subscribers !== 'unknown' && !subscribers.includes(name) && !hasMoved(name) && !isConsumerWide(name)
   const handlers = unfinished.filter((name) => !isRemoved(name))
-  return { handlers, isSent: handlers.length > 0, isWhole: handlers.length === unfinished.length }
+  const isWhole = handlers.length === unfinished.length
+  return { handlers, receivers: receiversOf(handlers), isSent: handlers.length > 0, isWhole }
 }
 
 /**

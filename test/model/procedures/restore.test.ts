@@ -21,7 +21,6 @@ async function backUp(shop: Shop, table: string) {
 const [SEED = 1] = SEEDS
 const LEDGER = 'operate/restore.md#restore-a-ledger'
 const REPAIR = 'verify --after-seconds 0 --repair'
-const REPLAY = 'replay --missing --source shop --handler shop/confirm --from 2d --scan'
 const nothing = async (): Promise<void> => {}
 
 /** What a test does before the backup, between the backup and the restore, and in the restored table. */
@@ -233,7 +232,7 @@ describe('restoring a ledger', () => {
     readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
     /** Runs before the dead-letter queue is purged. */
     readonly rescue?: () => Promise<unknown>
-    /** Step 10 discards by id with these flags, instead of by source and key. */
+    /** Step 9 discards by id with these flags, instead of by source and key. */
     readonly discardsById?: string
     /** The step or flag that is left out. */
     readonly mistake?: 'queue' | 'dead-letter queue' | '--handler'
@@ -357,10 +356,6 @@ describe('restoring a ledger', () => {
 
     it('has each effect once and in order, if the repair has `--force`', async () => {
       const { shop, page, enable } = await restoreSharedLedger()
-      if (when === 'after') {
-        page.says(`\`npx dynamodb-outbox ${REPLAY}\``)
-        await page.type(`${REPLAY} --yes`)
-      }
       expect((await page.type(REPAIR, 1)).words).toContain('is younger than')
       page.says('take the restored table for an empty one | Add `--force`')
       await page.type(`${REPAIR} --force --yes`)
