@@ -69,7 +69,12 @@ async function main(): Promise<void> {
 /** Runs a part in its own process, so that it does not suffer from what another part has left in memory. */
 function runPart(name: string, say: Say): Promise<readonly Figure[]> {
   return new Promise((resolve, reject) => {
-    const child = fork(import.meta.filename, [name], { execArgv: ['--expose-gc'], stdio: ['ignore', 2, 2, 'ipc'] })
+    const child = fork(import.meta.filename, [name], {
+      execArgv: ['--expose-gc'],
+      stdio: ['ignore', 2, 2, 'ipc'],
+      // JSON would turn NaN and Infinity into null, which passes every upper bound.
+      serialization: 'advanced',
+    })
     child.on('message', (message: FromPart) => ('say' in message ? say(message.say) : resolve(message.figures)))
     child.once('exit', (code) => reject(new Error(`the part ended with exit code ${code}`)))
   })
