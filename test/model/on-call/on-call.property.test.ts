@@ -30,6 +30,15 @@ it('a dead letter runs once its handler is back, even if the consumer has had no
   expect(violations).toEqual([])
 })
 
+it('a held group runs once and in order after a deployment that renames its handler and removes another', async () => {
+  const { violations } = await play({
+    seed: 0,
+    batch: 1,
+    steps: [...HELD, { do: 'remove or restore' }, { do: 'rename' }, { do: 'redrive', target: { all: true } }],
+  })
+  expect(violations).toEqual([])
+})
+
 it.for<[string, readonly Step[], Command]>([
   ['`redrive --all`', HELD, { do: 'redrive', target: { all: true } }],
   ['`redrive --as`', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],

@@ -20,12 +20,29 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
       world.deployed.hasLoose = true
     },
     () => runCommand(world, { do: 'redrive --as' }),
+    () => forceMove(world),
     () => redriveAll(world),
     world.settle,
     () => checkEnd(world),
   ]
   for (const act of acts) if (world.violations.length === 0) await act()
   return { ...world, cuts }
+}
+
+/**
+ * A rename in the deployment that removes `loose` looks like a merge, so `--as` keeps the events that `loose` has
+ * finished. The operator knows that it did other work, and adds `--force`, as the note says.
+ */
+async function forceMove(world: World): Promise<void> {
+  const ids: string[] = []
+  const onOutcome = ({ id, note }: RedriveOutcome): void => {
+    if (note?.startsWith('c/loose has finished it')) ids.push(id)
+  }
+  const options = { as: world.handlerOf('strict'), by: 'me', outOfOrder: true }
+  const handler = 'c/strict'
+  await world.operate((system) => redrive(system, { ...options, select: { handler }, dryRun: true, onOutcome }))
+  if (ids.length > 0)
+    await world.operate((system) => redrive(system, { ...options, select: { handler, ids }, force: true }))
 }
 
 /** `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then. */
