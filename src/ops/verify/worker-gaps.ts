@@ -5,8 +5,9 @@ import { readSent } from '../../table/sent.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { foundRow } from '../store/dynamo-outbox-rows.ts'
 import { awaitedHandlers, handlerHistories, isAwaited } from '../wiring/rollbacks.ts'
-import { skippedAmong, type WiredWorker } from '../wiring/workers.ts'
+import { compareWithVersion, type WiredWorker } from '../wiring/workers.ts'
 import { addNote, addUnaccounted, type UnaccountedEvent, type VerifyTally } from './findings.ts'
+import { renameNote } from './format-findings.ts'
 import { awaitedNote } from './removed-handlers.ts'
 
 /*
@@ -19,7 +20,7 @@ import { awaitedNote } from './removed-handlers.ts'
  *      row lists it as finished (`accepted`).
  *   3. The row was neither discarded nor erased.
  *
- * The event is unaccounted if such a handler was rolled back.
+ * The event is unaccounted if such a handler was rolled back. A rename is only a guess, so it gets a note.
  */
 
 /** A worker's finished row that has skipped some handlers. */
@@ -31,18 +32,17 @@ export type WorkerGap = {
   readonly skipped: readonly string[]
 }
 
-/** Returns the gaps among scanned rows, in scan order, and adds them to `tally`. It sends no request. */
+/** Returns the gaps among scanned rows, in scan order, and adds the finished rows to `tally`. It sends no request. */
 export function countWorkerGaps(
   workers: readonly WiredWorker[],
   images: readonly RowImage[],
   tally: VerifyTally,
 ): readonly WorkerGap[] {
-  const gaps = images.flatMap((image) => gapIn(workers, image) ?? [])
+  const gaps = images.flatMap((image) => checkRow(workers, image, tally) ?? [])
   for (const { worker, row, found, skipped } of gaps) {
     for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
     if (found.handlers.length === 0) continue
 
-    tally.checked += 1
     addUnaccounted(tally, found)
     for (const name of awaitedHandlers(worker, row.type ?? ''))
       if (found.handlers.includes(name)) addNote(tally, awaitedNote(name))
@@ -50,7 +50,7 @@ export function countWorkerGaps(
   return gaps
 }
 
-function gapIn(workers: readonly WiredWorker[], image: RowImage): WorkerGap | undefined {
+function checkRow(workers: readonly WiredWorker[], image: RowImage, tally: VerifyTally): WorkerGap | undefined {
   const key = keyOf(image)
   if (key === undefined || image['worker'] === undefined || rowState(textOf(image['shard'])) !== 'relayed')
     return undefined
@@ -66,11 +66,16 @@ function gapIn(workers: readonly WiredWorker[], image: RowImage): WorkerGap | un
   const owing = handlerHistories(worker, row.type ?? '').filter(
     (one) => (!one.isAbsent || isAwaited(one)) && one.from !== undefined && one.from <= finishedAt,
   )
-  const skipped = skippedAmong(
+  const compared = compareWithVersion(
     worker,
     row,
     owing.map(({ name }) => name),
   )
+  if (compared === undefined) return undefined
+
+  const { skipped, renames } = compared
+  tally.checked += 1
+  for (const rename of renames) addNote(tally, renameNote(rename))
   if (skipped.length === 0) return undefined
 
   const handlers = owing.filter((one) => one.wasRolledBack && skipped.includes(one.name)).map(({ name }) => name)

@@ -3,7 +3,7 @@ import { WORKERS_PK } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { renamedAmong, rivalPairs } from './renames.ts'
+import { type RivalPair, renamedAmong, rivalPairs } from './renames.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 import type { DeployedConsumers } from './wiring.ts'
 
@@ -71,16 +71,29 @@ export function currentName(worker: WiredWorker, handler: string): string {
  * has finished it is unknown.
  */
 export function skippedAmong(worker: WiredWorker, row: RowSummary, handlers: readonly string[]): readonly string[] {
+  return compareWithVersion(worker, row, handlers)?.skipped ?? []
+}
+
+/** Like {@link skippedAmong}, but undefined for an unknown version. `renames` has the handlers that count as renamed. */
+export function compareWithVersion(
+  worker: WiredWorker,
+  row: RowSummary,
+  handlers: readonly string[],
+): { readonly skipped: readonly string[]; readonly renames: readonly RivalPair[] } | undefined {
   const versions = historyOf(worker).byVersion.get(row.worker ?? '')
-  if (versions === undefined || row.state !== 'relayed') return []
+  if (versions === undefined || row.state !== 'relayed') return undefined
 
   const type = row.type ?? ''
   const ran = subscribedHandlers(versions, type).filter((name) => !hasLeftToRivals(worker, row, name))
   const finished = [...ran, ...row.accepted]
   const underCurrentName = finished.map((name) => currentName(worker, name))
   const lacking = handlers.filter((name) => !underCurrentName.includes(currentName(worker, name)))
-  const renamed = renamedAmong(rivalPairs(worker, type, lacking, finished))
-  return lacking.filter((name) => !renamed.includes(name))
+  const rivals = rivalPairs(worker, type, lacking, finished)
+  const renamed = renamedAmong(rivals)
+  return {
+    skipped: lacking.filter((name) => !renamed.includes(name)),
+    renames: rivals.filter(({ name }) => renamed.includes(name)),
+  }
 }
 
 /**

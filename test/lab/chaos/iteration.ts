@@ -57,7 +57,7 @@ export async function runIteration(options: RigOptions, seconds: number): Promis
     await drain(rig)
     await insist(rig.discardOldNames)
     const observations = await readObservations(rig.aws, rig.journal, rig.left())
-    const { verified, unverified } = await verifyIteration(rig)
+    const { verified, unverified } = await verifyIteration(rig, observations)
     const violations = [...early, ...audit(observations), ...unverified].map((violation, n) => {
       return { ...violation, trace: n < TRACED ? traceOf(rig, observations, violation) : [] }
     })
@@ -68,9 +68,14 @@ export async function runIteration(options: RigOptions, seconds: number): Promis
 }
 
 /** A wrong clock may have marked the last rows, which then count as young. But most must be looked up. */
-async function verifyIteration({ system }: Rig): Promise<{ verified: number; unverified: readonly Violation[] }> {
+async function verifyIteration(
+  { system }: Rig,
+  { rows }: Observations,
+): Promise<{ verified: number; unverified: readonly Violation[] }> {
   const found = await verify(system, { afterSeconds: 0, onEstimate: () => true })
-  const { checked, waiting, unknown, events, unchecked = [] } = found
+  const { waiting, unknown, events, unchecked = [] } = found
+  // The worker's rows count as checked too, but need no ledger.
+  const checked = found.checked - rows.filter(({ source }) => source === WORKER_SOURCE).length
   const verified = checked - waiting - unknown
   const problems = [
     ...events.map(({ id, handlers }) => ({ id, what: `verify finds it unaccounted for ${handlers.join(', ')}` })),
