@@ -9,6 +9,7 @@ import { failureKind } from '../../ops/failure-kind.ts'
 import { formatTime } from '../../ops/format.ts'
 import { parkedCounts, totalParked } from '../../ops/holds/parked-counts.ts'
 import {
+  begunAmong,
   distinctReleases,
   NO_NAMES,
   needsRedrive,
@@ -170,7 +171,9 @@ function describeSummary(found: DeadLetters, { each, seen, cause, names, pauses,
   const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
   const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''
   const some = `${letters} with ${kinds}${andParked}.`
-  const redrivableLast = holds.toSorted((a, b) => Number(needsRedrive(a, names)) - Number(needsRedrive(b, names)))
+  const begun = begunAmong(items)
+  const due = new Set(holds.filter((hold) => needsRedrive(hold, names, begun)))
+  const redrivableLast = holds.toSorted((a, b) => Number(due.has(a)) - Number(due.has(b)))
   const { source, group, failure } = filter
   const releaseAll = releaseAllCommand(holds, names, items, { source, group, failure, cause })
 
@@ -179,7 +182,7 @@ function describeSummary(found: DeadLetters, { each, seen, cause, names, pauses,
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
     redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
     truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
-    distinctReleases(redrivableLast, names).map((release) => `${releaseText(release)}.`),
+    distinctReleases(redrivableLast, names, begun).map((release) => `${releaseText(release)}.`),
     releaseAll && commandBlock(releaseAll),
     queueNotes(found),
     !each &&

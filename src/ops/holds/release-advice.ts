@@ -1,4 +1,5 @@
 import { type HeldGroup, HOW_TO_RELEASE } from '../../base/held-group.ts'
+import { saysBegun } from '../../base/stop-reason.ts'
 import { commandLine, type Flags } from '../command-line.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
@@ -10,9 +11,10 @@ import type { CurrentNames } from '../wiring/current-names.ts'
  *   1. It only waits for a pause.                                   resume
  *   2. It waits for an absent handler that has a new name.          move
  *   3. It waits for another absent handler.                         set-aside
- *   4. Its first event is a dead letter.                            resolve
- *   5. Its first event is parked, so nothing would wake it.         redrive
- *   6. Otherwise, its first event is under way.                     wait
+ *   4. Its first event is a dead letter that another name began.    look-up
+ *   5. Its first event is another dead letter.                      resolve
+ *   6. Its first event is parked, so nothing would wake it.         redrive
+ *   7. Otherwise, its first event is under way.                     wait
  *
  * Setting a renamed handler's events aside would let the group's later events overtake them. The browser uses the words.
  */
@@ -24,14 +26,20 @@ export const NO_NAMES: CurrentNames = { deployed: [], newNames: new Map() }
 
 export type Release =
   | { readonly step: 'resume'; readonly pause: string }
-  | { readonly step: 'move'; readonly handler: string; readonly as: string }
+  | { readonly step: 'move'; readonly handler: string; readonly as: string; readonly parts?: readonly string[] }
   | { readonly step: 'set-aside'; readonly handler: string }
-  | { readonly step: 'resolve' | 'redrive' | 'wait'; readonly id: string }
+  | { readonly step: 'look-up' | 'resolve' | 'redrive' | 'wait'; readonly id: string }
 
 /** Commands name their flags. The console has buttons instead. */
 export type Audience = 'command' | 'console'
 
-export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES): Release {
+/** The ids of the dead letters that another name began. */
+export function begunAmong(items: readonly DeadItem[]): ReadonlySet<string> {
+  return new Set(items.flatMap(({ id, reason, redriven }) => (!redriven && saysBegun(reason) ? id : [])))
+}
+
+/** Rule 4 applies only with `begun`, which comes from {@link begunAmong}. */
+export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES, begun?: ReadonlySet<string>): Release {
   const { id, state = 'dead', pause } = hold
   if (pause !== undefined) return { step: 'resume', pause }
 
@@ -39,15 +47,25 @@ export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES): R
   const [handler] = absent
   if (handler !== undefined) {
     // After a split or a merge, `redrive` keeps what must not move to that name.
-    const [as] = names.newNames.get(handler) ?? []
-    return as === undefined ? { step: 'set-aside', handler } : { step: 'move', handler, as }
+    const parts = names.newNames.get(handler) ?? []
+    const [as] = parts
+    if (as === undefined) return { step: 'set-aside', handler }
+    return { step: 'move', handler, as, ...(parts.length > 1 && { parts }) }
   }
 
-  if (state === 'dead') return { step: 'resolve', id }
+  if (state === 'dead') return { step: begun?.has(id) ? 'look-up' : 'resolve', id }
   return { step: state === 'parked' ? 'redrive' : 'wait', id }
 }
 
 const ASIDE = 'the group goes on, and they stay dead letters until you redrive or discard them'
+
+/** Several new names can be a split or a rename. The right command depends on that, and on the calls that succeeded. */
+export function splitAdvice(newNames: readonly string[]): string {
+  return `If ${new Intl.ListFormat('en').format(newNames)} do its work now, finish the steps of "Split a handler" in docs/guides/changes.md. If only one of them does, follow "Rename a handler" there. Otherwise follow "Remove a handler" or "Roll back"`
+}
+
+/** Lists the events whose calls the operator must look up after a split. */
+export const LIST_EACH = 'dead-letters --each'
 
 /** It has no final period. */
 export function releaseText(release: Release, audience: Audience = 'command'): string {
@@ -57,6 +75,8 @@ export function releaseText(release: Release, audience: Audience = 'command'): s
     case 'resume':
       return `${release.pause} is paused. Resume it to let the group go on`
     case 'move': {
+      if (release.parts !== undefined) return `${blocks(release.handler)}. ${splitAdvice(release.parts)}`
+
       const [move, setAside] = isCommand ? ['with --as', 'use --set-aside'] : ['under that name', 'set them aside']
       return `${blocks(release.handler)}. If ${release.as} is its new name, redrive them ${move}. Otherwise, ${setAside}: ${ASIDE}`
     }
@@ -64,6 +84,8 @@ export function releaseText(release: Release, audience: Audience = 'command'): s
       const first = isCommand ? 'If you have renamed it, redrive them with --as. Otherwise, set' : 'Set'
       return `${blocks(release.handler)}. ${first} them aside: ${ASIDE}`
     }
+    case 'look-up':
+      return 'A dead letter that another name began may have taken effect, so look up its calls first. Discard it for each handler whose work is done, with --handler and --unfinished. Then redrive what is left'
     case 'resolve':
       return HOW_TO_RELEASE
     case 'redrive':
@@ -79,9 +101,11 @@ export function releaseCommand(release: Release): string {
     case 'resume':
       return commandLine('resume', [release.pause])
     case 'move':
+      if (release.parts !== undefined) return LIST_EACH
       return commandLine('redrive', [], { handler: release.handler, as: release.as })
     case 'set-aside':
       return commandLine('redrive', [], { handler: release.handler, 'set-aside': true })
+    case 'look-up':
     case 'wait':
       return commandLine('show', [release.id])
     default:
@@ -90,8 +114,12 @@ export function releaseCommand(release: Release): string {
 }
 
 /** Returns one release for each different advice. */
-export function distinctReleases(holds: readonly PausableHold[], names?: CurrentNames): readonly Release[] {
-  const all = holds.map((hold) => releaseOf(hold, names))
+export function distinctReleases(
+  holds: readonly PausableHold[],
+  names?: CurrentNames,
+  begun?: ReadonlySet<string>,
+): readonly Release[] {
+  const all = holds.map((hold) => releaseOf(hold, names, begun))
   return [...new Map(all.map((release) => [releaseText(release), release])).values()]
 }
 
@@ -99,8 +127,8 @@ export function distinctReleases(holds: readonly PausableHold[], names?: Current
 const FEW_HOLDS = 5
 
 /** Whether the advice for this hold is a plain redrive. */
-export function needsRedrive(hold: PausableHold, names: CurrentNames): boolean {
-  const { step } = releaseOf(hold, names)
+export function needsRedrive(hold: PausableHold, names: CurrentNames, begun?: ReadonlySet<string>): boolean {
+  const { step } = releaseOf(hold, names, begun)
   return step === 'resolve' || step === 'redrive'
 }
 
@@ -114,9 +142,12 @@ export function releaseAllCommand(
   items: readonly DeadItem[],
   filter: Flags = {},
 ): string | undefined {
-  const due = holds.filter((hold) => needsRedrive(hold, names))
+  const begun = begunAmong(items)
+  const due = holds.filter((hold) => needsRedrive(hold, names, begun))
   if (due.length === 0) return undefined
-  if (due.length <= FEW_HOLDS) return commandLine('redrive', [...new Set(due.map(({ id }) => id))])
+  // A selection by handler would include the dead letters that need a look-up, so the first few go by id.
+  if (due.length <= FEW_HOLDS || begun.size > 0)
+    return commandLine('redrive', [...new Set(due.slice(0, FEW_HOLDS).map(({ id }) => id))])
 
   const alsoDead = items.filter(({ state, behind }) => state === 'dead' && behind !== undefined)
   const handlers = [...due, ...alsoDead].map(({ handler }) => handler).filter((name) => !isAbsent(name, names))

@@ -2,10 +2,11 @@ import { holdsAmong, holdText, summarizeHold } from '../../base/held-group.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { listHoldsAround } from '../holds/list-holds.ts'
-import { releaseOf, releaseText } from '../holds/release-advice.ts'
+import { begunAmong, releaseOf, releaseText } from '../holds/release-advice.ts'
 import { readWorkerHolds } from '../holds/worker-holds.ts'
 import type { PauseState } from '../pause/pause.ts'
 import { withPausedHeads, withPauses } from '../pause/paused-letters.ts'
+import { rowItem } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { currentNames } from '../wiring/current-names.ts'
@@ -40,5 +41,6 @@ export async function readHoldNotes(
 
   const workers = ofWorkers.length === 0 ? [] : await readWorkers(system, recipients, unchecked)
   const names = currentNames(recipients.all, workers)
-  return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseText(releaseOf(hold, names))}.` }))
+  const begun = begunAmong(first === undefined ? heads : [...heads, rowItem(first)])
+  return holds.map((hold) => ({ text: `${holdText(hold)}. ${releaseText(releaseOf(hold, names, begun))}.` }))
 }

@@ -1,6 +1,6 @@
 import { pluralize } from '../../base/words.ts'
 import { commandLine } from '../command-line.ts'
-import type { Audience } from '../holds/release-advice.ts'
+import { type Audience, LIST_EACH, splitAdvice } from '../holds/release-advice.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import type { AbsentHandler } from './absent-steps.ts'
 
@@ -34,6 +34,7 @@ export function absentText(handler: AbsentHandler, audience: Audience = 'command
   const [step, inGuide] = stepText(handler)
   const isCommand = audience === 'command'
   if (newNames.length === 0) return `${verdict}. ${step}${isCommand ? inGuide : ''}`
+  if (newNames.length > 1 && isCommand) return `${verdict}. ${splitAdvice(newNames)}`
 
   const newNamesDo = `${new Intl.ListFormat('en').format(newNames)} ${newNames.length === 1 ? 'does' : 'do'}`
   const more = isCommand ? `${inGuide}. Otherwise follow "Remove a handler" or "Roll back" there` : ''
@@ -59,7 +60,8 @@ function stepText({ stored, next }: AbsentHandler): readonly [step: string, inGu
   }
 }
 
-export function absentCommand({ name, next }: AbsentHandler): string {
+export function absentCommand({ name, newNames, next }: AbsentHandler): string {
+  if (newNames.length > 1 && (next.step === 'move' || next.step === 'redrive')) return LIST_EACH
   if (next.step === 'move') return commandLine('redrive', [], { handler: name, as: next.as })
   if (next.step === 'redrive') return commandLine('redrive', [], { handler: next.handlers })
   return commandLine('list', [], { state: 'retrying', handler: name })

@@ -7,6 +7,7 @@ import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
 import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime } from '../format.ts'
 import {
+  begunAmong,
   NO_NAMES,
   needsRedrive,
   type PausableHold,
@@ -109,7 +110,7 @@ const NEAR_DEADLINE_MS = 7 * 86_400_000
  * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
  * `leftover` is the number of DLQ messages whose dead letters are already resolved. `unrouted` contains one example
  * pending event for each source and type that matches no route. `items` has the
- * ledgers' dead letters and parked events.
+ * dead letters and parked events.
  */
 export function judgeStatus(
   facts: StatusFacts,
@@ -303,13 +304,14 @@ function* aboutHolds(
   names: CurrentNames,
   items: readonly DeadItem[],
 ): Generator<InternalConcern> {
-  const isDue = (hold: PausableHold): boolean => needsRedrive(hold, names)
+  const begun = begunAmong(items)
+  const isDue = (hold: PausableHold): boolean => needsRedrive(hold, names, begun)
   const releaseAll = releaseAllCommand(holds, names, items)
   const named = holds.slice(0, NAMED_HOLDS)
-  const advice = named.map((hold) => releaseText(releaseOf(hold, names)))
+  const advice = named.map((hold) => releaseText(releaseOf(hold, names, begun)))
   for (const [n, hold] of named.entries()) {
     const text = advice[n] === advice[n + 1] ? holdText(hold) : `${holdText(hold)}. ${advice[n]}`
-    const command = (isDue(hold) && releaseAll) || releaseCommand(releaseOf(hold, names))
+    const command = (isDue(hold) && releaseAll) || releaseCommand(releaseOf(hold, names, begun))
     yield { kind: 'held', text, since: hold.since, command, ...causeOf([hold]) }
   }
 

@@ -23,7 +23,7 @@ import type { StatusFacts } from './status-facts.ts'
  */
 export const REPAIR = '`verify` with --after-seconds 0 --repair'
 export const IF_RENAMED =
-  'If you have renamed or removed the handler for good, instead follow "Rename a handler" or "Remove a handler" in docs/guides/changes.md, from the step after the deployment'
+  'If you have renamed, split or removed the handler for good, instead follow "Rename a handler", "Split a handler" or "Remove a handler" in docs/guides/changes.md, from the step after the deployment'
 
 export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFacts): {
   readonly concerns: readonly InternalConcern[]

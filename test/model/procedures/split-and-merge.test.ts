@@ -179,7 +179,7 @@ describe('a handler with a dead letter is split', () => {
 
   it('a consumer keeps it, and the printed commands run both parts once', async () => {
     const site = await split('consumer')
-    expect(printed(await site.type('status', 1), 'redrive').at(-1)).toContain('--as shop/mail')
+    expect((await site.type('status', 1)).words).toContain('If shop/mail and shop/sms do its work now')
     for (const [name, other] of [
       ['mail', 'sms'],
       ['sms', 'mail'],

@@ -27,20 +27,20 @@ async function send(site: Site, line: string): Promise<Typed> {
   return site.shop.type(`${line} ${late} --yes`, 'any')
 }
 
-/** Steps 5 and 6. */
-async function moveTo(site: Site, name: string): Promise<void> {
+/** Steps 5 and 6, up to the replays, which it returns. */
+async function moveTo(site: Site, name: string): Promise<readonly string[]> {
   const page = await readSplit(site, { 'send-mail': name })
   const moved = await page.confirm('redrive --handler shop/notify --as', 'any')
-  if (!moved.words.includes('may do a part of its work')) return
+  if (!moved.words.includes('may do a part of its work')) return []
 
   page.says('Repeat it with `--force`')
   const forced = await send(site, `redrive --handler shop/notify --as shop/${name} --force`)
   await site.settle()
-  for (const replay of printed(forced, 'replay')) await send(site, replay)
+  return printed(forced, 'replay')
 }
 
 /** Steps 3 to 9. `done` has the parts whose call for the event `a` has succeeded. */
-async function finishSplit(site: Site, done: readonly string[] = []): Promise<void> {
+async function finishSplit(site: Site, done: readonly string[] = [], { forgetsReplays = false } = {}): Promise<void> {
   const page = await readSplit(site)
   page.says('wait until each retry of `notify` has come due')
   await site.settle()
@@ -53,12 +53,25 @@ async function finishSplit(site: Site, done: readonly string[] = []): Promise<vo
 
   page.says('Choose one for which you have discarded nothing')
   const whole = NAMES.find((name) => !done.includes(name))
-  for (const name of whole === undefined ? NAMES : [whole]) await moveTo(site, name)
+  const replays: string[] = []
+  for (const name of whole === undefined ? NAMES : [whole])
+    for (const replay of await moveTo(site, name)) {
+      replays.push(replay)
+      if (!forgetsReplays) await send(site, replay)
+    }
 
   await site.settle()
   await page.confirm('redrive --handler shop/send-mail')
   await site.settle()
   await page.next('discard')
+
+  page.says('Repeat each replay from step 6 without `--yes`')
+  for (const replay of replays) {
+    const { words } = await site.shop.type(replay, 'any')
+    const isLacking = /^[1-9]\d* events? would be replayed|overtaken/.test(words)
+    expect(isLacking, words).toBe(forgetsReplays)
+    if (isLacking) await send(site, replay)
+  }
   await site.expectCalm()
 }
 
@@ -96,6 +109,54 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     await site.write('c')
     const runsOf = (part: string) => site.effects().filter((effect) => effect.startsWith(part))
     expect([...runsOf('mail'), ...runsOf('sms')]).toEqual(ALL)
+  })
+
+  it('the last step finds a forgotten replay while the group can still run in order', async () => {
+    const site = await openFailed('refused')
+    await site.deploy(PARTS)
+    site.shop.fix()
+    await finishSplit(site, ['send-mail'], { forgetsReplays: true })
+    await site.write('c')
+    const runsOf = (part: string) => site.effects().filter((effect) => effect.startsWith(part))
+    expect([...runsOf('mail'), ...runsOf('sms')]).toEqual(ALL.slice(1))
+  })
+
+  it('the advice for a held group names the split, and picks no part', async () => {
+    const site = await openFailed('refused')
+    await deployParts(site)
+    for (const command of ['status', 'dead-letters']) {
+      const typed = await site.type(command, 1)
+      expect(typed.words).toContain('do its work now, finish the steps of "Split a handler"')
+      expect(typed.words).not.toMatch(/--as|--set-aside/)
+    }
+  })
+
+  it('no command suggests a redrive of an event that the former name began', async () => {
+    const site = await openFailed('failing')
+    await deployParts(site)
+    await site.settle()
+    const id = firstId(await site.type('dead-letters', 1))
+    for (const command of ['status', 'dead-letters', `show ${id}`]) {
+      const typed = await site.type(command, command.startsWith('show') ? 0 : 1)
+      expect(typed.words).toContain('look up its calls first')
+      expect(typed.words).not.toMatch(/step \d of "Rename/)
+      expect(printed(typed, 'redrive')).toEqual([])
+    }
+
+    await site.type(`discard ${id} --handler @send-mail --unfinished --reason sent --yes`)
+    await site.type(`redrive ${id} --yes`)
+    await site.settle()
+    expect(site.effects().sort()).toEqual(ALL.slice(1))
+  })
+
+  it("a part's own dead letter still gets the usual advice", async () => {
+    const site = await openRenaming(runner, ['notify:mail+sms'])
+    await site.write('a')
+    await site.deploy(PARTS)
+    site.shop.app.refused.add('mail b')
+    await site.write('b', 'c')
+    for (const command of ['status', 'dead-letters'])
+      expect(printed(await site.type(command, 1), 'redrive'), command).not.toEqual([])
   })
 
   describe.each([

@@ -79,19 +79,22 @@ describe('a consumer that is rolled back after its new handler has thrown', () =
     expect(shop.done.filter((one) => one.startsWith('book'))).toEqual(['book 1', 'book 2', 'book 3', 'book 4'])
   })
 
-  it.each<[string, Spec[]]>([
-    ['two new handlers', [PAY, ['placed', 'book'], ['placed', 'pack']]],
-    ['one new handler in place of two', [['placed', 'book']]],
-  ])('after %s, the command of `status` names one, and runs no event that needs a decision', async (_, next) => {
-    const { shop } = await rollBack()
-    const system = shop.redeploy(next)
-    await shop.play('placed')
-    expect(await heldIn(system)).toMatchObject([{ command: 'redrive --handler c/stock --as c/book' }])
+  it.each<[string, Spec[], string]>([
+    ['two new handlers', [PAY, ['placed', 'book'], ['placed', 'pack']], 'dead-letters --each'],
+    ['one new handler in place of two', [['placed', 'book']], 'redrive --handler c/stock --as c/book'],
+  ])(
+    'after %s, neither the command of `status` nor --as runs an event that needs a decision',
+    async (_, next, command) => {
+      const { shop } = await rollBack()
+      const system = shop.redeploy(next)
+      await shop.play('placed')
+      expect(await heldIn(system)).toMatchObject([{ command }])
 
-    const { kept } = await shop.redrive({ select: { handler: 'c/stock' }, as: 'c/book' }, system)
-    expect(kept).toBeGreaterThan(0)
-    expect(shop.done).toEqual(['pay 1'])
-  })
+      const { kept } = await shop.redrive({ select: { handler: 'c/stock' }, as: 'c/book' }, system)
+      expect(kept).toBeGreaterThan(0)
+      expect(shop.done).toEqual(['pay 1'])
+    },
+  )
 
   it('`status` guesses no new name from a new handler of another type', async () => {
     const { shop } = await rollBack()
