@@ -22,7 +22,7 @@ import type { QueueContents } from './queued-since.ts'
  *   2. It was redriven, is parked, or holds its group.                           yes
  *   3. The handler or a former name has begun it, and it is not sent again.      yes
  *   4. It was discarded, declined or skipped, or is dead and holds nothing.      no
- *   5. A version without the handler has consumed its message.                   no
+ *   5. A version without the handler has consumed its message in this queue.     no
  *   6. Its message may be queued (queued-since.ts).                              yes
  *   7. Otherwise, it is lost too, or the relay has yet to send it.               no
  *
@@ -176,10 +176,17 @@ function runsFirst({ consumer, command, queue }: Context, later: LaterEvent, han
   return queue.mayHave(Math.max(sentAt, ...othersActive.map(({ changed }) => changed)))
 }
 
-/** Whether a version that lacks the handler has finished with the event, so that Lambda has deleted its message. */
-function wasConsumedWithout({ manifests = [] }: WiredConsumer, { type, rows }: LaterEvent, handler: string): boolean {
+/**
+ * Whether a version that lacks the handler has finished with the event, so that Lambda has deleted its message. The
+ * versions of a namesake do not count, because they read another queue.
+ */
+function wasConsumedWithout(consumer: WiredConsumer, { type, rows }: LaterEvent, handler: string): boolean {
+  const { manifests = [], namesakes = [] } = consumer
+  const theirs = namesakes.flatMap((one) => one.manifests ?? [])
   const { byVersion } = historyOf({ manifests })
-  const versions = rows.flatMap(({ version = '' }) => byVersion.get(version) ?? [])
+  const versions = rows
+    .flatMap(({ version = '' }) => byVersion.get(version) ?? [])
+    .filter((one) => !theirs.includes(one))
   const owed = subscribedHandlers(versions, type)
   const isOver = (name: string): boolean => rows.some((row) => row.name === name && !isActive(row))
   return owed.length > 0 && !owed.includes(handler) && owed.every(isOver)
