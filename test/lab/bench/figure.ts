@@ -23,9 +23,9 @@ export type Say = (text: string) => void
 /** One part of the benchmark. */
 export type Part = (say: Say) => Promise<readonly Figure[]>
 
-/** Whether a figure is within its bound, if it has one. */
+/** Whether a figure is finite, and within its bound if it has one. */
 export function holds({ value, bound = { atMost: Number.MAX_VALUE } }: Figure): boolean {
-  return 'atLeast' in bound ? value >= bound.atLeast : value <= bound.atMost
+  return Number.isFinite(value) && ('atLeast' in bound ? value >= bound.atLeast : value <= bound.atMost)
 }
 
 /** Renders the figures as a table, and lists those that are out of bounds. */

@@ -27,10 +27,12 @@ describe('A benchmark that compares two implementations', () => {
 describe('A benchmark result', () => {
   const figure = { key: 'x', label: 'x', value: 0.6 }
 
-  it('counts as failed if it is NaN or outside its allowed range', () => {
+  it('counts as failed if it is not finite, or outside its allowed range', () => {
     const bounds = [{ atLeast: 0.6 }, { atMost: 0.6 }, { atLeast: 0.61 }, { atMost: 0.59 }]
     expect(bounds.map((bound) => holds({ ...figure, bound }))).toEqual([true, true, false, false])
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
+    expect(holds({ ...figure, value: Number.POSITIVE_INFINITY, bound: { atLeast: 1 } })).toBe(false)
+    expect(holds({ ...figure, value: Number.NEGATIVE_INFINITY, bound: { atMost: 1 } })).toBe(false)
   })
 
   it("is printed with both implementations' measurements, and is flagged if outside its allowed range", () => {
