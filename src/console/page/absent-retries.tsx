@@ -1,4 +1,4 @@
-import { absentCommand, absentText } from '../../ops/status/absent-advice.ts'
+import { absentCommand, absentText, isAboutLetters } from '../../ops/status/absent-advice.ts'
 import type { AbsentHandler } from '../../ops/status/absent-steps.ts'
 import { postAction } from './api-client.ts'
 import { now } from './now.ts'
@@ -28,7 +28,7 @@ export function AbsentRetries({ handler, events }: AbsentRetriesProps) {
       <Notes notes={[`${absentText(handler, isDev ? 'console' : 'command')}.`]} />
       {isDev ? (
         <div class="buttons">
-          {(next.step === 'move' || next.step === 'redrive') && <a href="/dead-letters">Open Dead letters</a>}
+          {isAboutLetters(handler) && <a href="/dead-letters">Open Dead letters</a>}
           {next.step === 'wait' && queued.length > 0 && <ActionButton run={handOver}>Make due now</ActionButton>}
           {(next.step === 'discard' || next.step === 'decide') && (
             <ActionButton run={() => dryRun('discard', ids)}>Discard …</ActionButton>

@@ -69,10 +69,13 @@ function Advice({ release, items, again }: HeldGroupsProps & { readonly release:
 
   const text = <Notes notes={[`${releaseText(release, isDev ? 'console' : 'command')}.`]} />
   if (release.step === 'resolve' || release.step === 'wait') return text
+
+  // No button can look up a call, or give an event to each part of a split.
+  const hasButtons = isDev && release.step !== 'look-up' && release.step !== 'split'
   return (
     <>
       {text}
-      {isDev ? (
+      {hasButtons ? (
         <div class="buttons">
           <ReleaseButtons release={release} items={items} again={again} />
         </div>

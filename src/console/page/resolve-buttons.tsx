@@ -60,7 +60,7 @@ export function ResolveButtons({ select, onTheWay = [], failure, again }: Resolv
     return (
       <>
         {advice}
-        {absent?.next.step === 'move' && <Command args={absentCommand(absent)} />}
+        {(absent?.next.step === 'move' || absent?.next.step === 'split') && <Command args={absentCommand(absent)} />}
       </>
     )
 

@@ -33,7 +33,7 @@ import { type PausedEvents, pausedText } from './paused-text.ts'
 
 type Status = Pick<
   InternalStatus,
-  'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'names' | 'absent' | 'parked'
+  'at' | 'handlers' | 'holds' | 'pauses' | 'planned' | 'names' | 'absent' | 'begun' | 'parked'
 > & {
   readonly paused?: PausedEvents | undefined
 }
@@ -48,8 +48,12 @@ type Entry = Counts &
 const NAMED_HOLDS = 5
 
 /** The details of a line about held groups. */
-export function holdDetails(holds: Status['holds'], names?: Status['names']): readonly string[] {
-  const advice = distinctReleases(holds, names).map((release) => releaseText(release, 'console'))
+export function holdDetails(
+  holds: Status['holds'],
+  names?: Status['names'],
+  begun?: Status['begun'],
+): readonly string[] {
+  const advice = distinctReleases(holds, names, begun).map((release) => releaseText(release, 'console'))
   return [...holds.slice(0, NAMED_HOLDS).map(holdText), ...advice]
 }
 
@@ -98,7 +102,10 @@ function lettersEntry({ errors, ...handler }: HandlerStatus): Entry {
 }
 
 /** Rule 1. Held groups are listed with their handler's letters, and a handler's pause of itself with its retries. */
-function errorLine(entries: readonly Entry[], { at, holds, pauses, names, absent = [], parked }: Status): RankedLine {
+function errorLine(
+  entries: readonly Entry[],
+  { at, holds, pauses, names, absent = [], begun, parked }: Status,
+): RankedLine {
   const withLetters = entries.filter(({ part }) => part !== 'retries')
   const withRetries = entries.filter(({ part }) => part !== 'letters')
   const held = holds.filter((hold) => !isOfWorker(hold) && withLetters.some(({ name }) => name === hold.handler))
@@ -134,7 +141,7 @@ function errorLine(entries: readonly Entry[], { at, holds, pauses, names, absent
       ...(entries.length > 1 ? entries.map((entry) => `${entry.name}: ${countsText(entry)}`) : []),
       ...selfPauses.map((pause) => pauseText(pause, at)),
       ...(held.length === 0 ? gone.map((handler) => absentText(handler, 'console')) : []),
-      ...holdDetails(held, names),
+      ...holdDetails(held, names, begun),
     ],
     next: { screen: isDead ? '/dead-letters' : '/retries' },
     ...earliest([...entries, ...held]),

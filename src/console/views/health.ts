@@ -36,7 +36,7 @@ export async function readHealth(
   const status = { ...read, paused, concerns: [...lost, ...read.concerns] }
 
   const { lastLetterAt, absent, parked, leftover } = read
-  const releases = distinctReleases(read.holds, read.names)
+  const releases = distinctReleases(read.holds, read.names, read.begun)
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a

@@ -9,7 +9,7 @@ import type { CurrentNames } from '../wiring/current-names.ts'
  * What releases a held group? All commands and the console give this advice. The first rule that applies decides.
  *
  *   1. It only waits for a pause.                                   resume
- *   2. It waits for an absent handler that has a new name.          move
+ *   2. It waits for an absent handler that has a new name.          move, or split if it has several
  *   3. It waits for another absent handler.                         set-aside
  *   4. Its first event is a dead letter that another name began.    look-up
  *   5. Its first event is another dead letter.                      resolve
@@ -26,7 +26,8 @@ export const NO_NAMES: CurrentNames = { deployed: [], newNames: new Map() }
 
 export type Release =
   | { readonly step: 'resume'; readonly pause: string }
-  | { readonly step: 'move'; readonly handler: string; readonly as: string; readonly parts?: readonly string[] }
+  | { readonly step: 'move'; readonly handler: string; readonly as: string }
+  | { readonly step: 'split'; readonly handler: string; readonly parts: readonly string[] }
   | { readonly step: 'set-aside'; readonly handler: string }
   | { readonly step: 'look-up' | 'resolve' | 'redrive' | 'wait'; readonly id: string }
 
@@ -46,11 +47,11 @@ export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES, be
   const absent = [hold.handler, ...hold.handlers].filter((name) => isAbsent(name, names))
   const [handler] = absent
   if (handler !== undefined) {
-    // After a split or a merge, `redrive` keeps what must not move to that name.
+    // After a merge, `redrive` keeps what must not move to that name.
     const parts = names.newNames.get(handler) ?? []
     const [as] = parts
     if (as === undefined) return { step: 'set-aside', handler }
-    return { step: 'move', handler, as, ...(parts.length > 1 && { parts }) }
+    return parts.length > 1 ? { step: 'split', handler, parts } : { step: 'move', handler, as }
   }
 
   if (state === 'dead') return { step: begun?.has(id) ? 'look-up' : 'resolve', id }
@@ -59,12 +60,15 @@ export function releaseOf(hold: PausableHold, names: CurrentNames = NO_NAMES, be
 
 const ASIDE = 'the group goes on, and they stay dead letters until you redrive or discard them'
 
+export const LOOK_UP =
+  'A dead letter that another name began may have taken effect, so look up its calls first. Discard it for each handler whose work is done, with --handler and --unfinished. Then redrive what is left'
+
 /** Several new names can be a split or a rename. The right command depends on that, and on the calls that succeeded. */
 export function splitAdvice(newNames: readonly string[]): string {
   return `If ${new Intl.ListFormat('en').format(newNames)} do its work now, finish the steps of "Split a handler" in docs/guides/changes.md. If only one of them does, follow "Rename a handler" there. Otherwise follow "Remove a handler" or "Roll back"`
 }
 
-/** Lists the events whose calls the operator must look up after a split. */
+/** Lists the events whose calls the operator must look up after a rename or a split. */
 export const LIST_EACH = 'dead-letters --each'
 
 /** It has no final period. */
@@ -74,9 +78,9 @@ export function releaseText(release: Release, audience: Audience = 'command'): s
   switch (release.step) {
     case 'resume':
       return `${release.pause} is paused. Resume it to let the group go on`
+    case 'split':
+      return `${blocks(release.handler)}. ${splitAdvice(release.parts)}`
     case 'move': {
-      if (release.parts !== undefined) return `${blocks(release.handler)}. ${splitAdvice(release.parts)}`
-
       const [move, setAside] = isCommand ? ['with --as', 'use --set-aside'] : ['under that name', 'set them aside']
       return `${blocks(release.handler)}. If ${release.as} is its new name, redrive them ${move}. Otherwise, ${setAside}: ${ASIDE}`
     }
@@ -85,7 +89,7 @@ export function releaseText(release: Release, audience: Audience = 'command'): s
       return `${blocks(release.handler)}. ${first} them aside: ${ASIDE}`
     }
     case 'look-up':
-      return 'A dead letter that another name began may have taken effect, so look up its calls first. Discard it for each handler whose work is done, with --handler and --unfinished. Then redrive what is left'
+      return LOOK_UP
     case 'resolve':
       return HOW_TO_RELEASE
     case 'redrive':
@@ -100,8 +104,9 @@ export function releaseCommand(release: Release): string {
   switch (release.step) {
     case 'resume':
       return commandLine('resume', [release.pause])
+    case 'split':
+      return LIST_EACH
     case 'move':
-      if (release.parts !== undefined) return LIST_EACH
       return commandLine('redrive', [], { handler: release.handler, as: release.as })
     case 'set-aside':
       return commandLine('redrive', [], { handler: release.handler, 'set-aside': true })

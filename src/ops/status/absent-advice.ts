@@ -1,6 +1,6 @@
 import { pluralize } from '../../base/words.ts'
 import { commandLine } from '../command-line.ts'
-import { type Audience, LIST_EACH, splitAdvice } from '../holds/release-advice.ts'
+import { type Audience, LIST_EACH, LOOK_UP, splitAdvice } from '../holds/release-advice.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import type { AbsentHandler } from './absent-steps.ts'
 
@@ -12,13 +12,17 @@ import type { AbsentHandler } from './absent-steps.ts'
 const GUIDES = 'docs/guides/changes.md'
 const RENAME = `"Rename a handler" in ${GUIDES}`
 
+/** Whether the next step is about dead letters or parked events, of this handler or of a new name. */
+export function isAboutLetters({ next }: AbsentHandler): boolean {
+  return ['split', 'move', 'look-up', 'redrive'].includes(next.step)
+}
+
 /** Returns nothing while the handler has only retries that are still to come, or dead letters that need a decision. */
 export function absentConcerns(handler: AbsentHandler): readonly InternalConcern[] {
-  const { late, next } = handler
   const concern = { text: absentText(handler), command: absentCommand(handler) }
-  if (late > 0) return [{ kind: 'late', about: 'absent-handler', ...concern }]
+  if (handler.late > 0) return [{ kind: 'late', about: 'absent-handler', ...concern }]
   // Without late retries, this only explains dead letters that another concern counts.
-  return next.step === 'move' || next.step === 'redrive' ? [{ kind: 'dead', about: 'dead-letter', ...concern }] : []
+  return isAboutLetters(handler) ? [{ kind: 'dead', about: 'dead-letter', ...concern }] : []
 }
 
 /** Explains the retries that are no problem yet. */
@@ -29,20 +33,23 @@ export function absentNotes(handler: AbsentHandler): readonly Notice[] {
 
 /** It has no final period. */
 export function absentText(handler: AbsentHandler, audience: Audience = 'command'): string {
-  const { name, newNames, stored, open } = handler
+  const { name, newNames, stored, open, next } = handler
   const verdict = `${name} is no longer deployed, and has ${pluralize(stored + open, 'unfinished event')}`
-  const [step, inGuide] = stepText(handler)
+  if (next.step === 'split' || newNames.length > 1) return `${verdict}. ${splitAdvice(newNames)}`
+
+  const [step, inGuide] = stepText(next, stored)
   const isCommand = audience === 'command'
   if (newNames.length === 0) return `${verdict}. ${step}${isCommand ? inGuide : ''}`
-  if (newNames.length > 1 && isCommand) return `${verdict}. ${splitAdvice(newNames)}`
 
-  const newNamesDo = `${new Intl.ListFormat('en').format(newNames)} ${newNames.length === 1 ? 'does' : 'do'}`
   const more = isCommand ? `${inGuide}. Otherwise follow "Remove a handler" or "Roll back" there` : ''
-  return `${verdict}. If ${newNamesDo} its work now, ${step}${more}`
+  return `${verdict}. If ${newNames[0]} does its work now, ${step}${more}`
 }
 
 /** The step, and what a command adds to it. */
-function stepText({ stored, next }: AbsentHandler): readonly [step: string, inGuide: string] {
+function stepText(
+  next: Exclude<AbsentHandler['next'], { readonly step: 'split' }>,
+  stored: number,
+): readonly [step: string, inGuide: string] {
   switch (next.step) {
     case 'decide':
       return [
@@ -51,6 +58,8 @@ function stepText({ stored, next }: AbsentHandler): readonly [step: string, inGu
       ]
     case 'move':
       return ['move its dead letters and parked events', ` with --as, as in step 2 of ${RENAME}`]
+    case 'look-up':
+      return [`check the dead letters of ${next.handlers.join(' and ')}. ${LOOK_UP}`, `, as in step 3 of ${RENAME}`]
     case 'redrive':
       return [`redrive the dead letters of ${next.handlers.join(' and ')}`, `, as in step 3 of ${RENAME}`]
     case 'wait':
@@ -60,8 +69,8 @@ function stepText({ stored, next }: AbsentHandler): readonly [step: string, inGu
   }
 }
 
-export function absentCommand({ name, newNames, next }: AbsentHandler): string {
-  if (newNames.length > 1 && (next.step === 'move' || next.step === 'redrive')) return LIST_EACH
+export function absentCommand({ name, next }: AbsentHandler): string {
+  if (next.step === 'split' || next.step === 'look-up') return LIST_EACH
   if (next.step === 'move') return commandLine('redrive', [], { handler: name, as: next.as })
   if (next.step === 'redrive') return commandLine('redrive', [], { handler: next.handlers })
   return commandLine('list', [], { state: 'retrying', handler: name })

@@ -1,4 +1,6 @@
-import { isAbsent } from '../holds/release-advice.ts'
+import { handlerInFailure } from '../../table/worker-failure.ts'
+import { begunAmong, isAbsent } from '../holds/release-advice.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { CurrentNames } from '../wiring/current-names.ts'
 import type { StatusFacts } from './status-facts.ts'
 
@@ -7,10 +9,12 @@ import type { StatusFacts } from './status-facts.ts'
  * the console both show it. The first rule that applies decides.
  *
  *   1. It has no new name, so only the operator knows whether it will be back.         decide
- *   2. It has dead letters or parked events.                                           move
- *   3. A new name has dead letters.                                                    redrive
- *   4. One of its retries is not late yet, or a new name has some.                     wait
- *   5. Otherwise.                                                                      discard
+ *   2. It has several new names, and rule 3 or 5 would apply.                          split
+ *   3. It has dead letters or parked events.                                           move
+ *   4. Its new name has a dead letter that another name began.                         look-up
+ *   5. Its new name has dead letters.                                                  redrive
+ *   6. One of its retries is not late yet, or a new name has some.                     wait
+ *   7. Otherwise.                                                                      discard
  */
 
 /** The unfinished events of a handler that was removed or rolled back, or seems renamed, split or merged. */
@@ -24,21 +28,27 @@ export type AbsentHandler = {
   readonly late: number
   readonly next:
     | { readonly step: 'decide' | 'wait' | 'discard' }
+    | { readonly step: 'split' }
     | { readonly step: 'move'; readonly as: string }
-    | { readonly step: 'redrive'; readonly handlers: readonly string[] }
+    | { readonly step: 'look-up' | 'redrive'; readonly handlers: readonly string[] }
 }
 
 type Facts = Pick<StatusFacts, 'handlers' | 'planned'>
 type Counts = Pick<AbsentHandler, 'stored' | 'open' | 'late'> & { readonly dead: number }
 
-export function findAbsentHandlers(facts: Facts, names: CurrentNames): readonly AbsentHandler[] {
+/** `letters` are the dead letters and parked events of consumers and workers. */
+export function findAbsentHandlers(
+  facts: Facts,
+  names: CurrentNames,
+  letters: readonly DeadItem[],
+): readonly AbsentHandler[] {
   const listed = new Set([...facts.handlers, ...(facts.planned ?? [])].map(({ name }) => name))
   return [...listed]
     .filter((name) => isAbsent(name, names))
     .map((name) => {
       const { stored, open, late } = countsOf(facts, name)
       const handler = { name, newNames: names.newNames.get(name) ?? [], stored, open, late }
-      return { ...handler, next: nextStep(facts, handler) }
+      return { ...handler, next: nextStep(facts, handler, letters) }
     })
 }
 
@@ -54,13 +64,22 @@ function countsOf(facts: Facts, name: string): Counts {
   }
 }
 
-function nextStep(facts: Facts, { newNames, stored, open, late }: Omit<AbsentHandler, 'next'>): AbsentHandler['next'] {
+function nextStep(
+  facts: Facts,
+  { newNames, stored, open, late }: Omit<AbsentHandler, 'next'>,
+  letters: readonly DeadItem[],
+): AbsentHandler['next'] {
   const [as] = newNames
   if (as === undefined) return { step: 'decide' }
-  if (stored > 0) return { step: 'move', as }
 
   const handlers = newNames.filter((one) => countsOf(facts, one).dead > 0)
-  if (handlers.length > 0) return { step: 'redrive', handlers }
+  if (newNames.length > 1 && stored + handlers.length > 0) return { step: 'split' }
+  if (stored > 0) return { step: 'move', as }
+  if (handlers.length > 0) {
+    // A worker's dead letters are listed under one name for all its handlers.
+    const own = letters.filter(({ handler, reason }) => handler === as || handlerInFailure(reason) === as)
+    return { step: begunAmong(own).size > 0 ? 'look-up' : 'redrive', handlers }
+  }
 
   const isBusy = ({ open, stored }: Counts): boolean => open + stored > 0
   const isUnderWay = late < open || newNames.some((one) => isBusy(countsOf(facts, one)))

@@ -46,6 +46,19 @@ export async function moveHeldGroup(page: Page, folder: string): Promise<void> {
   say("a renamed handler's held group moves to the new name in order, as `status` advises")
 }
 
+export async function pickNoPart(page: Page, folder: string): Promise<void> {
+  await using shop = await openShop(page, folder, FAILS)
+  for (const key of ['a', 'b', 'c']) await shop.write({ key, group: 'ann' })
+  await open(page, 'Dead letters')
+  await page.getByRole('cell', { name: '2 events' }).waitFor()
+
+  await shop.save(`${PAY}, ${RENAMED}`, FILES)
+  await heldGroups(page).getByText('finish the steps of "Split a handler"').waitFor()
+  await heldGroups(page).getByText('dead-letters --each').waitFor()
+  assert.equal(await page.getByRole('button', { name: /^(Redrive|Set aside)/ }).count(), 0)
+  say('after a split, no button moves a held group to one part')
+}
+
 export async function discardAfterRollback(page: Page, folder: string): Promise<void> {
   await using shop = await openShop(page, folder, `${PAY}, ${FAILS}`)
   const id = await shop.write({ key: 'a', group: 'ann' })

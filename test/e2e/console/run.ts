@@ -35,6 +35,7 @@ import {
   endRemovedRetry,
   endRenamedRetry,
   moveHeldGroup,
+  pickNoPart,
 } from './one-verdict.ts'
 import { discardSeenRound, keepUp, redriveSplitGroup, setSeenRoundAside } from './order-and-rounds.ts'
 import { repairPurge } from './purged-queue.ts'
@@ -126,6 +127,7 @@ const SCENES = [
   separateOutput,
   setAside,
   moveHeldGroup,
+  pickNoPart,
   discardAfterRollback,
   endRemovedRetry,
   endRenamedRetry,

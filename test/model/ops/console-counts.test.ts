@@ -7,7 +7,7 @@ import { resolveLetters } from '../../../src/console/views/resolve-letters.ts'
 import { permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { type Release, releaseCommand } from '../../../src/ops/holds/release-advice.ts'
 import { discard, listDeadLetters, listRetries, pause, redrive, resume } from '../../../src/ops/index.ts'
-import { absentCommand } from '../../../src/ops/status/absent-advice.ts'
+import { absentCommand, isAboutLetters } from '../../../src/ops/status/absent-advice.ts'
 import { selectsHandler } from '../../../src/ops/system.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
@@ -84,8 +84,7 @@ async function compare(shop: WiredShop, paused: ReadonlySet<string>, timers: num
     ({ step }) => step !== 'resolve' && step !== 'redrive' && step !== 'wait',
   ) ?? [])
     expect(words).toContain(releaseCommand(release))
-  for (const handler of status.absent?.filter(({ next }) => next.step === 'move' || next.step === 'redrive') ?? [])
-    expect(words).toContain(absentCommand(handler))
+  for (const handler of status.absent?.filter(isAboutLetters) ?? []) expect(words).toContain(absentCommand(handler))
 }
 
 it.each(seeds(50))('the overview agrees with the lists and with `status`, seed %i', async (seed) => {

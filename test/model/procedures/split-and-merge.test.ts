@@ -145,14 +145,28 @@ describe.each(RUNNERS)('in a %s', (runner) => {
       await site.settle()
     }
 
-    it.each([
-      ['a retry', 'failing', 'redrive --handler @send'],
-      ['a dead letter', 'refused', 'redrive --handler @mail --as @send'],
-    ] as const)('with %s prints the redrive that ends it', async (_, fault, command) => {
-      const site = await changeAfter(fault, ['charge', 'send:mail'])
-      await expectNext(site, command)
+    it('with a dead letter prints the redrive that ends it', async () => {
+      const site = await changeAfter('refused', ['charge', 'send:mail'])
+      await expectNext(site, 'redrive --handler @mail --as @send')
       expect(site.effects()).toEqual(['charge a', 'mail a', 'charge b', 'mail b'])
       await site.expectCalm()
+    })
+
+    it.each([
+      ['has failed', false, ['charge a', 'mail a', 'charge b', 'mail b']],
+      ['has succeeded', true, ['charge a', 'charge b', 'mail b']],
+    ])('with a retry says to look up its call, which %s', async (_, hasSucceeded, effects) => {
+      const site = await changeAfter('failing', ['charge', 'send:mail'])
+      const status = await site.type('status', 1)
+      expect(status.words).toMatch(/does its work now, [^!]*look up its calls first[^!]*step 3 of "Rename a handler"/)
+      expect(status.words).toContain('Next: dynamodb-outbox dead-letters --each')
+      expect(printed(status, 'redrive')).toEqual([])
+
+      const id = firstId(await site.type('dead-letters --each', 1))
+      if (hasSucceeded) await site.type(`discard ${id} --handler @send --unfinished --reason sent --yes`)
+      await site.type('redrive --handler @send --yes')
+      await site.settle()
+      expect(site.effects()).toEqual(effects)
     })
 
     it('names the last step once only the old retry is left, and prints no discard', async () => {

@@ -1,6 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { HOW_TO_RELEASE } from '../../../src/base/held-group.ts'
+import { stopReason } from '../../../src/base/stop-reason.ts'
 import { findRootCauses } from '../../../src/console/views/root-causes.ts'
 import { forget, listDeadLetters, readStatus, showEvent, verify } from '../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../src/ops/status/status.ts'
@@ -64,6 +65,17 @@ it("the console's banner names the held group under the dead row", async () => {
   const shop = await openShop()
   expect(findRootCauses(await shop.answered(readInternalStatus(shop.system)))).toMatchObject([
     { text: '1 dead row', details: [shop.text, HOW_TO_RELEASE] },
+  ])
+})
+
+it("the console's banner says to look up the calls of a dead row that another name began", async () => {
+  const shop = await openShop()
+  const failure = { S: `shop/h: ${stopReason(['shop/former'], [])}` }
+  await shop.system.dynamo.send(
+    new PutItemCommand({ TableName: shop.system.outboxTable, Item: { ...shop.row('p2'), failure } }),
+  )
+  expect(findRootCauses(await shop.answered(readInternalStatus(shop.system)))).toMatchObject([
+    { text: '1 dead row', details: [shop.text, expect.stringContaining('look up its calls first')] },
   ])
 })
 
