@@ -2,7 +2,7 @@
  * Tests install each package, and all that it depends on, as it was at this time. So another project's release cannot fail a
  * pull request. Move it forward when the workflow `Newest versions` passes, and when you update a dependency.
  */
-const PINNED_AT = '2027-01-08T07:00:00Z'
+const PINNED_AT = '2027-01-09T07:00:00Z'
 
 /** Pins what npm and pnpm install in the processes that this one starts, unless `NEWEST=1` is set. */
 export function pinVersions(): void {
