@@ -1,11 +1,8 @@
 import { expect, it } from 'vitest'
-import { searchEvents } from '../../../src/ops/replay/search-events.ts'
-import { checkSystem } from '../../../src/ops/system.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
-import { LAST_RELEASE, load, type Untyped } from '../../support/project/released.ts'
+import { LAST_RELEASE, load } from '../../support/project/released.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
 import { ANN, openWiredShop, type WiredShop } from '../../support/setups/wired-shop.ts'
-import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const loadLastRelease = () => load(LAST_RELEASE, 'src/index.ts', 'src/consumer/index.ts')
 
@@ -81,78 +78,6 @@ it('a plain rename takes the same commands as in the last release', async () => 
     return shop.done
   }
   expect(await rename('main')).toEqual(await rename(LAST_RELEASE))
-})
-
-/** The changelog's step "Run the events that 0.18.0 has skipped". */
-it('`search` lists the events that a consumer of the last release has skipped, and `replay --missing` runs them', async () => {
-  const shop = openWiredShop({ api: await loadLastRelease(), names: ['ship', 'audit'], handler: { maxAttempts: 9 } })
-  shop.failOnly('ship 2')
-  const [, skipped] = await shop.order([1, 2])
-  shop.fix()
-  shop.deploy({ names: ['ship', 'totals'] })
-  await shop.order([3])
-  await shop.run(HOUR)
-  shop.deploy({ api: await load('main', 'src/index.ts', 'src/consumer/index.ts'), names: ['ship', 'totals'] })
-
-  const { events } = JSON.parse((await typeIn(shop, 'search --source shop --json')).out)
-  const declined = events.flatMap(({ id, handlers }: Untyped) =>
-    handlers.flatMap(({ name, declined }: Untyped) => (declined ? `${name} ${id}` : [])),
-  )
-  expect(declined).toEqual([`c/totals ${skipped}`])
-  expect((await typeIn(shop, `show ${skipped}`)).words).toContain('c/audit had finished the event')
-
-  const line = `replay ${skipped} --handler c/totals --missing --yes`
-  expect((await typeIn(shop, line)).code).toBe(1)
-  expect((await typeIn(shop, `${line} --force`)).code).toBe(0)
-  await shop.run(MINUTE)
-  expect(shop.done.filter((run) => run.startsWith('totals'))).toEqual(['totals 3', 'totals 2'])
-})
-
-it('`search` and `verify` find the events that a worker of the last release has skipped in a repair, and a repair runs them', async () => {
-  const kit = openWiredWorkers()
-  const work = async (version: typeof LAST_RELEASE | 'main', names: readonly string[], data?: string) => {
-    const api = await load(version, 'src/consumer/index.ts', 'src/worker/index.ts')
-    const handlers = names.map((name) =>
-      api.on('order.placed', name, (event: Untyped) => void kit.runs.push(`${name} ${event.data}`)),
-    )
-    const options = kit.wired()
-    const ledger = api.createLedger({ client: options.client, tableName: kit.ledger.tableName, clock: kit.clock })
-    const stop = new AbortController()
-    const ended = api.runWorker({ ...options, ledger, name: 'shop', handlers, signal: stop.signal })
-    await kit.pass(MINUTE)
-    if (data !== undefined) await kit.write({ data })
-    await kit.drain()
-    stop.abort()
-    await kit.answered(ended)
-    await kit.clock.advance(MINUTE)
-  }
-  const repair = async (version: typeof LAST_RELEASE | 'main'): Promise<Untyped> => {
-    const { verify } = await load(version, 'src/ops/index.ts')
-    return kit.answered(verify(kit.system, { afterSeconds: 0, onEstimate: () => true, repair: ANN, force: true }))
-  }
-  const [older, newer] = [['audit'], ['totals', 'search']]
-
-  await work(LAST_RELEASE, older, 'first')
-  await work(LAST_RELEASE, newer, 'second')
-  await kit.clock.advance(3 * HOUR)
-  await work(LAST_RELEASE, older, 'missed')
-  await work(LAST_RELEASE, newer)
-  kit.runs.length = 0
-  expect(await repair(LAST_RELEASE)).toMatchObject({ repaired: 1 })
-  await work(LAST_RELEASE, newer)
-  expect(kit.runs).toEqual([])
-  const declined = async (): Promise<string[]> => {
-    const request = { source: 'shop', data: false, limit: 10 }
-    const { events } = await kit.answered(searchEvents(checkSystem('search', kit.system), request))
-    return events.flatMap(({ handlers }) => handlers.flatMap(({ name, declined }) => (declined ? name : [])))
-  }
-  expect(await declined()).toEqual(['shop/search', 'shop/totals'])
-
-  expect(await repair('main')).toMatchObject({ unaccounted: 1, repaired: 1 })
-  await work('main', newer)
-  expect(kit.runs).toEqual(['totals missed', 'search missed'])
-  expect(await repair('main')).toMatchObject({ ok: true, repaired: 0 })
-  expect(await declined()).toEqual([])
 })
 
 it('a rename that is deployed with the upgrade repeats nothing that the last release has finished', async () => {

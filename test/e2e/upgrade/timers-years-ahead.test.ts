@@ -1,12 +1,13 @@
 import { expect, it } from 'vitest'
 import { DAY } from '../../support/durations.ts'
+import { LAST_RELEASE } from '../../support/project/released.ts'
 import { createWorld, order } from './world.ts'
 
 it.each(['g', undefined])(
-  'a relay of 0.18.0 sends a timer that is nine years ahead, with the group %s',
+  'a relay of the last release sends a timer that is nine years ahead, with the group %s',
   async (group) => {
-    const world = await createWorld('0.18.0')
-    const [old, now] = [await world.deploy('0.18.0'), await world.deploy('main')]
+    const world = await createWorld(LAST_RELEASE)
+    const [old, now] = [await world.deploy(LAST_RELEASE), await world.deploy('main')]
     const aheadMs = 9 * 365 * DAY
     await now.write(order('a', { timer: 'warranty', group, deliverAt: world.clock.now() + aheadMs }))
 

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 export const ROOT = join(import.meta.dirname, '../../..')
 
 /** The release whose programs, stacks and manual must work with this checkout, and that can run beside it. */
-export const LAST_RELEASE = '0.18.0'
+export const LAST_RELEASE = '0.19.0'
 
 /**
  * The commit of one release for each form of stored data, oldest first, with what sets it apart. Only the last one
@@ -37,8 +37,10 @@ const COMMITS = new Map([
   ['0.16.6', '63e66766a5e53a04d792d5e6c77007f17b93c4fd'],
   // One hold for all handlers of a consumer, with a parked body for each handler, and the holds of workers.
   ['0.17.0', '118b278d603a27a213ab9102ea404d286cdf3074'],
-  // Parked bodies that handlers share, timers with a group, the list of versions, skipped events, and all later attributes.
+  // Parked bodies that handlers share, timers with a group, the list of versions, and skipped events.
   ['0.18.0', '06fcaed7caf4e3d03e28710df161a7842977361b'],
+  // Rows that stay 21 days, and all later attributes.
+  ['0.19.0', '864d2d97cbaa7f08d9fec153fe92d7394e564906'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
@@ -63,10 +65,6 @@ export function extract(release: Release, folder: string): void {
     )
   }
   execFileSync('tar', ['-x', '-f', '-'], { cwd: folder, input: archive.stdout })
-
-  // Its CLI tunnels with packages that this checkout does not install. No test of a release uses a proxy.
-  if (release === '0.18.0')
-    writeFileSync(join(folder, 'src/cli/proxy.ts'), "export { Agent as ProxyAgent } from 'node:https'\n")
 }
 
 /** The folder with the sources of a release. `main` is this checkout. */
@@ -90,7 +88,7 @@ export function folderOf(version: Release | 'main'): string {
 // biome-ignore lint/suspicious/noExplicitAny: the compiler does not see the types of released code
 export type Untyped = any
 
-/** Imports files of a version, and returns all their exports: `load('0.18.0', 'src/index.ts', 'src/ops/index.ts')`. */
+/** Imports files of a version, and returns all their exports: `load('0.19.0', 'src/index.ts', 'src/ops/index.ts')`. */
 export async function load(version: Release | 'main', ...files: string[]): Promise<Untyped> {
   const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folderOf(version), file)).href)))
   return Object.assign({}, ...modules)
