@@ -1,11 +1,7 @@
-import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { consumerPart } from '../system.ts'
 import { lastManifestWith } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { ReplayOptions } from './selection/replay-options.ts'
-
-/** An older release would run such a message unchecked. */
-const FIRST_RELEASE = '0.19.0'
 
 /**
  * Returns the handlers for which `replay --missing` lets the consumer look for former names. A handler is *unseen* if no
@@ -16,18 +12,11 @@ export function unseenHandlers(
   { handlers = [], missing, force }: ReplayOptions,
 ): readonly string[] {
   const { lastRun } = consumer
-  if (!missing || force || consumer.handlers !== undefined) return []
-  if (lastRun === undefined || !checksUnseen(lastRun)) return []
+  if (!missing || force || consumer.handlers !== undefined || lastRun === undefined) return []
 
   return [...new Set(handlers)].filter(
     (name) => consumerPart(name) === lastRun.name && lastManifestWith(consumer, name) === undefined,
   )
-}
-
-/** The release that ran last decides, because the consumer may have been rolled back to an older one. */
-function checksUnseen({ packageVersions = {}, lastSeen }: Manifest): boolean {
-  const [release = ''] = Object.entries(packageVersions).find(([, seen]) => seen === lastSeen) ?? []
-  return release.localeCompare(FIRST_RELEASE, 'en', { numeric: true }) >= 0
 }
 
 export function uncheckedRename(name: string): string {

@@ -275,20 +275,6 @@ describe('`replay --missing` for a handler that has not run yet, and that no dep
     await shop.run(HOUR)
     expect(runsOf(shop, 'totals')).toEqual(['totals 3', 'totals 1', 'totals 2'])
   })
-
-  it.each([
-    ['0.19.1', 2],
-    ['0.100.0', 2],
-    ['1.0.0', 2],
-    ['0.9.0', 0],
-  ])('relies on the release that the consumer has run last: %s', async (release, replayed) => {
-    const shop = await deployAfterTwoEvents(['ship', 'totals'])
-    for (const item of shop.rows.items().filter(({ firstSeen }) => firstSeen !== undefined)) {
-      const later = { N: String(shop.clock.now()) }
-      shop.rows.put({ ...item, lastSeen: later, [`v:${release}`]: later })
-    }
-    expect(await sendMissing(shop, 'totals')).toMatchObject({ replayed })
-  })
 })
 
 describe('one function gives a batch to one consumer, and some of its records to another', () => {

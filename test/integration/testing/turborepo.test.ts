@@ -10,24 +10,20 @@ const source = (path: string): string => join(import.meta.dirname, '../../../src
 const TURBO = 'node_modules/.bin/turbo'
 
 /**
- * Stands in for Turborepo with a task whose `envMode` is strict. It passes on only a few variables, and before 2.0.2
- * not even `NODE_OPTIONS`. Like a package manager, the task starts the app through a shell.
+ * Stands in for Turborepo with a task whose `envMode` is strict. It passes on only a few variables.
+ * Like a package manager, the task starts the app through a shell.
  */
 const STRICT_TURBO = `
-  const { version } = require('../package.json')
   const { PATH, NODE_OPTIONS } = process.env
-  const isLoose = process.argv.includes('--env-mode=loose') && version === '2.0.0'
-  const env = isLoose ? process.env : { PATH, ...(version !== '2.0.0' && { NODE_OPTIONS }) }
   const task = "require('node:child_process').execSync('env', { stdio: 'inherit' })"
-  require('node:child_process').execFileSync(process.execPath, ['-e', task], { env: { ...env, TURBO_HASH: '1f' }, stdio: 'inherit' })
+  require('node:child_process').execFileSync(process.execPath, ['-e', task], { env: { PATH, NODE_OPTIONS, TURBO_HASH: '1f' }, stdio: 'inherit' })
   console.log('Tasks: 1 successful')`
 
 /** Creates a monorepo whose only app prints its environment. */
-async function createMonorepo(version: string): Promise<string> {
+async function createMonorepo(): Promise<string> {
   const root = await mkdtemp(join(inject('testFiles'), 'turbo-'))
   const files = {
     'turbo.json': '{}',
-    'node_modules/turbo/package.json': JSON.stringify({ version }),
     'node_modules/turbo/bin/turbo': STRICT_TURBO,
     'apps/shop/ship.mjs': `import { createConsumer, on } from '${source('consumer/index.ts')}'
       export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })`,
@@ -59,27 +55,16 @@ const node = async (args: readonly string[], env = process.env): Promise<string>
   (await promisify(execFile)(process.execPath, args, { env })).stdout
 
 it.each([true, false])('a strict task gets the variables of the kit (setEnv: %s)', async (setEnv) => {
-  const root = await createMonorepo('2.0.2')
+  const root = await createMonorepo()
   const aws = await startKitIn(root, setEnv)
   const printed = await node([join(root, TURBO)], setEnv ? process.env : { ...process.env, ...aws.env })
   const { NODE_OPTIONS: _, ...variables } = aws.env
   expect(printed.split('\n')).toEqual(expect.arrayContaining(Object.entries(variables).map((pair) => pair.join('='))))
 })
 
-it('a Turborepo that removes NODE_OPTIONS does not start, except in loose mode', async () => {
-  const root = await createMonorepo('2.0.0')
-  const { address } = await startKitIn(root)
-  await expect(node([join(root, TURBO)])).rejects.toMatchObject({
-    code: 1,
-    stdout: '',
-    stderr: expect.stringMatching(/Turborepo 2\.0\.0 .* Upgrade turbo, or add --env-mode=loose/),
-  })
-  expect(await node([join(root, TURBO), '--env-mode=loose'])).toContain(`DYNAMODB=${address.dynamoEndpoint}\n`)
-})
-
 it("a later kit replaces the flags of a stopped one, and keeps the user's", async () => {
   process.env['NODE_OPTIONS'] = '--no-deprecation'
-  const root = await createMonorepo('2.0.2')
+  const root = await createMonorepo()
   await (await startKitIn(root)).stop()
   const { address } = await startKitIn(root)
 
@@ -91,13 +76,13 @@ it.each([
   ['a variable that was removed outside a task', { AWS_REGION: undefined, TURBO_HASH: undefined }, 'undefined\n'],
   ["a task's own value", { AWS_REGION: 'eu-west-1', TURBO_HASH: '1f' }, 'eu-west-1\n'],
 ])('the kit leaves %s alone', async (_, env, printed) => {
-  await startKitIn(await createMonorepo('2.0.2'))
+  await startKitIn(await createMonorepo())
   expect(await node(['-p', 'process.env.AWS_REGION'], { ...process.env, ...env })).toBe(printed)
 })
 
 it('a test that itself runs in a task can remove a variable for its child, and can start a strict task', async () => {
   process.env['TURBO_HASH'] = 'test'
-  const root = await createMonorepo('2.0.2')
+  const root = await createMonorepo()
   const { address } = await startKitIn(root)
 
   const env = { ...process.env, AWS_REGION: undefined }
@@ -106,7 +91,7 @@ it('a test that itself runs in a task can remove a variable for its child, and c
 })
 
 it("a strict task's script can remove a variable that was restored", async () => {
-  await startKitIn(await createMonorepo('2.0.2'))
+  await startKitIn(await createMonorepo())
   const packageManager = `
     console.log(process.env.AWS_ACCESS_KEY_ID)
     delete process.env.AWS_ACCESS_KEY_ID
@@ -117,7 +102,7 @@ it("a strict task's script can remove a variable that was restored", async () =>
 
 it("Next.js gets the variables, and only the user's flags", async () => {
   process.env['NODE_OPTIONS'] = '--require node:os'
-  const root = await createMonorepo('2.0.2')
+  const root = await createMonorepo()
   await startKitIn(root)
   const next = join(root, 'node_modules/.bin/next')
   await writeFile(next, 'console.log(process.env.AWS_ACCESS_KEY_ID, process.env.NODE_OPTIONS)')
@@ -132,7 +117,7 @@ it('the kit sets no NODE_OPTIONS outside a Turborepo', async () => {
 })
 
 it('a strict task gets the variables of `dev`', async () => {
-  const root = await createMonorepo('2.0.2')
+  const root = await createMonorepo()
   const argv = [source('cli/bin.ts'), 'dev', 'apps/shop/ship.mjs', '--port', '0', '--', process.execPath, TURBO]
   const dev = spawn(process.execPath, argv, { cwd: root })
   const ended = once(dev, 'exit')
