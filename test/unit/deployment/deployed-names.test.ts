@@ -70,17 +70,24 @@ describe('discovering deployed outboxes from SSM parameters', () => {
     expect(queuesOf(parameters, { name: 'Billing/Outbox', consumers: [] })).toEqual(urls)
   })
 
-  it.each(['outboxTable', 'handlers', 'takes', 'takesHash', 'decodeFirst', 'emits', 'timeLimit', 'ownFunction'])(
-    'keeps a consumer whose `%s` is malformed',
-    (field) => {
-      for (const shape of SHAPES) {
-        const value = JSON.stringify({ ...JSON.parse(consumer('mail')), handlers: ['mail/send'], [field]: shape })
-        expect(consumersOf(parameter('App/Outbox', outbox('orders')), parameter('App/Mail', value))).toEqual([
-          ['App/Outbox', ['mail']],
-        ])
-      }
-    },
-  )
+  it.each([
+    'outboxTable',
+    'handler',
+    'handlers',
+    'takes',
+    'takesHash',
+    'decodeFirst',
+    'emits',
+    'timeLimit',
+    'ownFunction',
+  ])('keeps a consumer whose `%s` is malformed', (field) => {
+    for (const shape of SHAPES) {
+      const value = JSON.stringify({ ...JSON.parse(consumer('mail')), handlers: ['mail/send'], [field]: shape })
+      expect(consumersOf(parameter('App/Outbox', outbox('orders')), parameter('App/Mail', value))).toEqual([
+        ['App/Outbox', ['mail']],
+      ])
+    }
+  })
 
   it('flags a consumer that could belong to more than one outbox', () => {
     const sender = (table: string) =>
