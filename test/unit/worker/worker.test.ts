@@ -389,6 +389,7 @@ describe('a worker that polls the outbox table', () => {
     ],
     ['a `name` that contains a slash', { name: 'a/b' }, 'name must be 1–64'],
     ['an `ignore` option that is not an array', { ignore: 't' }, 'ignore must be an array of types.'],
+    ['a definition in `ignore`', { ignore: [{ type: 't' }] }, 'For a definition, pass its type'],
     ['a `client` that is not a DynamoDB client', { client: {} }, 'client must be a client of DynamoDB'],
     ['a `source` with non-ASCII characters', { source: 'größe' }, 'source'],
     ['a `concurrency` above 100', { concurrency: 101 }, 'concurrency must be a whole number of events from 1 to 100.'],
