@@ -39,12 +39,15 @@ export const RETRYABLE = {
    * item again, and decide whether to retry.
    */
   CONDITION_FAILED: false,
-  /** DynamoDB reported conflicts or throttling until the retries were used up. Nothing was written. Call again. */
+  /**
+   * DynamoDB reported conflicts or throttling until the retries were used up. Nothing was written. Call `transact` or
+   * `collect` again. Rethrow this error of `ctx.commit`, because only the event's retry can commit.
+   */
   TRANSACTION_BUSY: true,
   /**
    * DynamoDB did not respond, so it is unknown whether the transaction was committed. If an event of the call has a
    * `key`, and you do not pass `onExisting: 'commit'`, you can safely retry: nothing is written twice. Otherwise read
-   * your data first, to see whether it was written.
+   * your data first, to see whether it was written. Rethrow this error of `ctx.commit`.
    */
   OUTCOME_UNKNOWN: true,
   /**

@@ -1,9 +1,10 @@
-type Task<Result> = () => Promise<Result>
+/** After `unlock`, the task goes on without the lock. */
+type Task<Result> = (unlock: () => void) => Promise<Result>
 export type Lock = Readonly<Record<'shared' | 'exclusive', <Result>(task: Task<Result>) => Promise<Result>>>
 
 /**
  * A read-write lock. A worker uses `exclusive` to retry an event that was running during a crash, because that event
- * may crash the process again. Every task must finish in bounded time, because other tasks wait for it.
+ * may crash the process again. Every task must finish or unlock in bounded time, because other tasks wait for it.
  */
 export function createLock(): Lock {
   const running = new Set<Promise<unknown>>()
@@ -13,21 +14,30 @@ export function createLock(): Lock {
   return {
     shared: async <Result>(task: Task<Result>): Promise<Result> => {
       while (singles > 0) await last
-      const run = task()
-      running.add(run)
-      return run.finally(() => running.delete(run))
+      const { result, unlocked } = start(task)
+      running.add(unlocked)
+      void unlocked.then(() => running.delete(unlocked))
+      return result
     },
-    exclusive: <Result>(task: Task<Result>): Promise<Result> => {
+    exclusive: async <Result>(task: Task<Result>): Promise<Result> => {
       singles += 1
-      const run = last.then(async () => {
-        await Promise.allSettled(running)
-        return task()
+      const started = last.then(async () => {
+        await Promise.all(running)
+        return start(task)
       })
       const end = (): void => {
         singles -= 1
       }
-      last = run.then(end, end)
-      return run
+      last = started.then(({ unlocked }) => unlocked).then(end, end)
+      return (await started).result
     },
   }
+}
+
+function start<Result>(task: Task<Result>): { readonly result: Promise<Result>; readonly unlocked: Promise<void> } {
+  const { promise: unlocked, resolve } = Promise.withResolvers<void>()
+  const unlock = (): void => resolve()
+  const result = task(unlock)
+  result.then(unlock, unlock)
+  return { result, unlocked }
 }
