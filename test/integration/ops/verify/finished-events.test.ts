@@ -29,7 +29,7 @@ async function openShop(options: Parameters<typeof openWiredShop>[0] = {}): Prom
 const lookUpsOf = ({ operator }: WiredShop, id: string): number =>
   operator.requests.filter(({ text }) => text.includes(id)).length
 
-it.each([1, 23])('a row of 1 KB that is sent %i hours after a scan takes at most 6 read units', async (hours) => {
+it.each([1, 23])('a row of 1 KB that is sent %i hours after a scan takes at most 4 read units', async (hours) => {
   const shop = await openShop()
   await verifyDaily(shop, 1)
   shop.skip(hours * HOUR)
@@ -45,7 +45,7 @@ it.each([1, 23])('a row of 1 KB that is sent %i hours after a scan takes at most
 
   // Both reads are eventually consistent: half a unit for a look-up, and for each 4 KB of a scan.
   expect(scans).toBe(21)
-  expect(scans / 8 + lookUpsOf(shop, id) / 2).toBeLessThanOrEqual(6)
+  expect(scans / 8 + lookUpsOf(shop, id) / 2).toBeLessThanOrEqual(4)
 })
 
 it('`verify` still looks up the events that the verifier leaves out', async () => {
@@ -92,6 +92,56 @@ it.each(Object.entries(QUEUED_ON_DAY_10))('the verifier does not report %s that 
   await play(shop)
   await shop.run(HOUR)
   expect(await verifyDaily(shop, 2)).toBe(0)
+})
+
+/** Loses the retry of a new event, and returns that event's id. */
+async function loseRetry(shop: WiredShop): Promise<string> {
+  shop.handle = () => Promise.reject(retryLater({ seconds: 60 }))
+  const id = await shop.write({ key: 'retried' })
+  await shop.run()
+  shop.queue.purge()
+  shop.fix()
+  return id
+}
+
+it('the verifier finds the lost retry of a new event without looking up older events', async () => {
+  const shop = await openShop()
+  const old = await shop.write({ key: 'old' })
+  await shop.run()
+  await verifyDaily(shop, 7)
+  const before = lookUpsOf(shop, old)
+
+  await loseRetry(shop)
+  expect(await verifyDaily(shop, 3)).toBe(1)
+  expect(lookUpsOf(shop, old)).toBe(before)
+})
+
+it.each([true, false])(
+  'later events are looked up for days only until a lost retry is accepted: %s',
+  async (accepts) => {
+    const shop = await openShop()
+    await loseRetry(shop)
+    const later = await shop.write({ key: 'later' })
+    await shop.run()
+    expect(await verifyDaily(shop, 1)).toBe(1)
+
+    if (accepts) await verify(shop.direct, { accept: WHY, onEstimate: () => true })
+    await verifyDaily(shop, 6)
+    const before = lookUpsOf(shop, later)
+    expect(await verifyDaily(shop, 3)).toBe(accepts ? 0 : 1)
+    expect(lookUpsOf(shop, later) - before).toBe(accepts ? 0 : 3)
+  },
+)
+
+it('the verifier finds a replayed event of four days ago, whose run has crashed before a purge', async () => {
+  const shop = await openShop()
+  expect(await verifyDaily(shop, 4)).toBe(0)
+  shop.handle = async () => shop.crash()
+  await replay(shop.direct, { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, ...ANN })
+  await shop.deliver()
+  shop.queue.purge()
+  shop.fix()
+  expect(await verifyDaily(shop, 1)).toBe(1)
 })
 
 it('the verifier does not report a paused event whose group was blocked until just before the pause', async () => {
