@@ -92,6 +92,18 @@ describe('`doctor`', () => {
     expect(await findings(shop.direct)).toEqual([])
   })
 
+  it.each([
+    ['the request', requestDenied('dynamodb:PartiQLInsert')],
+    ['each statement', statementDenied()],
+  ])('names the read that a role with only `grantWriteData` lacks, if PartiQL fails for %s', async (_, fault) => {
+    const shop = openWiredShop()
+    shop.consumer.always(asks('BatchGetItem'), requestDenied('dynamodb:BatchGetItem'))
+    shop.consumer.always(asks('BatchExecuteStatement'), fault)
+    await shop.order([1])
+    await shop.run(MINUTE)
+    expect(await findings(shop.direct)).toContain('error: dynamodb:BatchGetItem')
+  })
+
   it('names the action that keeps a worker from starting', async () => {
     const world = openWiredWorkers()
     world.wire.always(asks('UpdateItem'), requestDenied('dynamodb:UpdateItem'))
