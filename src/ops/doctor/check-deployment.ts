@@ -1,3 +1,4 @@
+import { OLDEST_NODE } from '../../base/node-version.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { SWEEPER_LATE_MS } from '../../table/heartbeat.ts'
@@ -82,13 +83,8 @@ function checkProcess({ name, handlerName, handler }: ConsumerFacts): readonly F
   ]
 }
 
-/**
- * When AWS stops patching each Lambda runtime, in epoch milliseconds. Runtimes older than these are already deprecated.
- */
+/** When AWS stops patching each Lambda runtime on which this package runs, in epoch milliseconds. */
 const DEPRECATED: Readonly<Record<string, number>> = {
-  'nodejs20.x': Date.UTC(2026, 3, 30),
-  'nodejs22.x': Date.UTC(2027, 4, 30),
-  'nodejs24.x': Date.UTC(2028, 3, 30),
   'nodejs26.x': Date.UTC(2029, 3, 30),
 }
 const NODE = /^nodejs(\d+)\.x$/
@@ -167,9 +163,18 @@ function otherName(resource: string, name: string, variable: string): Finding {
 }
 
 function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: number): readonly Finding[] {
-  const major = Number(NODE.exec(runtime)?.[1] ?? Number.NaN)
-  const end = DEPRECATED[runtime] ?? (major < 20 ? 0 : Number.POSITIVE_INFINITY)
-  if (now < end) return []
+  if (Number(NODE.exec(runtime)?.[1]) < OLDEST_NODE)
+    return [
+      {
+        severity: 'error',
+        resource,
+        wrong: `runs on ${runtime}, but this version of dynamodb-outbox needs Node.js ${OLDEST_NODE} or newer`,
+        effect: 'With this version, the function throws before it processes an event.',
+        ...runtimeFix(name, now),
+      },
+    ]
+
+  if (now < (DEPRECATED[runtime] ?? Number.POSITIVE_INFINITY)) return []
 
   return [
     {

@@ -85,6 +85,19 @@ describe('the `doctor` command', () => {
     expect(at(may, 'nodejs28.x')).toEqual([])
   })
 
+  it.each([
+    ['nodejs18.x', ['error']],
+    ['nodejs22.x', ['error']],
+    ['nodejs24.x', ['error']],
+    ['nodejs26.x', []],
+    ['nodejs28.x', []],
+    ['provided.al2023', []],
+    ['', []],
+  ])("judges a consumer on the runtime '%s' by whether the package runs there", (runtime, severities) => {
+    const findings = checkDeployment({ ...sound, ...withShop({ handler: { ...fn('h'), runtime } }) })
+    expect(findings.map(({ severity }) => severity)).toEqual(severities)
+  })
+
   const findingOf = (drift: Partial<Deployment>) => {
     const [finding, ...others] = checkDeployment({ ...sound, ...drift })
     expect(others).toEqual([])
@@ -117,7 +130,7 @@ describe('the `doctor` command', () => {
     ],
     ['the stream starting position LATEST', withMapping({ startingPosition: 'LATEST' }), /starts at LATEST/],
     ['a missing relay', { relay: undefined }, /relay \(relay\) does not exist/],
-    ['an old runtime', { relay: { ...fn('relay'), runtime: 'nodejs20.x' } }, /nodejs20.x, which AWS no longer patches/],
+    ['an old runtime', { relay: { ...fn('relay'), runtime: 'nodejs20.x' } }, /nodejs20.x, but .* needs Node.js 26/],
     [
       'a sweeper that is configured for a different outbox table',
       { sweeper: fn('sweeper', { OUTBOX_TABLE: 'other' }) },
