@@ -1,4 +1,5 @@
-import { QueryCommand, type QueryCommandInput, type QueryCommandOutput } from '@aws-sdk/client-dynamodb'
+import type { QueryCommand, QueryCommandInput, QueryCommandOutput } from '@aws-sdk/client-dynamodb'
+import { queryFirstPage } from '../aws/first-page.ts'
 import { OutboxError } from '../base/errors.ts'
 import { SEQUENCE_DIGITS } from '../event/event.ts'
 import { isOrderedKey, itemKey, rowState } from './row.ts'
@@ -29,7 +30,7 @@ export async function readGroupEnd(
   // Usually the first row is the newest event. Rows that other programs put under the group's key are ignored.
   let after: string | undefined
   for (let page = 0; page < MAX_PAGES; page++) {
-    const { Items = [] } = await send(new QueryCommand(newestQuery(tableName, pk, after)))
+    const { Items = [] } = await queryFirstPage({ send }, newestQuery(tableName, pk, after))
     if (Items.length === 0) return undefined
 
     const newest = Items.find(({ sk }) => isOrderedKey({ pk, sk: sk?.S ?? '' }))

@@ -1,4 +1,5 @@
 import { QueryCommand, type QueryCommandInput } from '@aws-sdk/client-dynamodb'
+import { queryFirstPage } from '../../aws/first-page.ts'
 import { formatSequence } from '../../event/event.ts'
 import { guardedUpdate } from '../../table/guard.ts'
 import { groupQuery } from '../../table/queries.ts'
@@ -45,7 +46,7 @@ async function readNextRow(
   system: CheckedSystem,
   row: RowKey,
 ): Promise<(RowKey & { readonly shard: string | undefined }) | undefined> {
-  const { Items: [image] = [] } = await system.dynamo.send(new QueryCommand(rowsAfter(system, row)))
+  const { Items: [image] = [] } = await queryFirstPage(system.dynamo, rowsAfter(system, row))
   const key = keyOf(image)
   return key && { ...key, shard: textOf(image?.['shard']) }
 }

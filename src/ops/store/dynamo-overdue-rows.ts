@@ -1,4 +1,4 @@
-import { QueryCommand } from '@aws-sdk/client-dynamodb'
+import { queryFirstPage } from '../../aws/first-page.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { workerShards } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -25,15 +25,13 @@ async function hasEntry(
   comparison: '=' | '<=',
   due: number,
 ): Promise<boolean> {
-  const { Items = [] } = await dynamo.send(
-    new QueryCommand({
-      TableName: outboxTable,
-      IndexName: OUTBOX_TABLE.index?.name,
-      KeyConditionExpression: `#shard = :shard AND #due ${comparison} :due`,
-      ExpressionAttributeNames: { '#shard': 'shard', '#due': 'due' },
-      ExpressionAttributeValues: { ':shard': { S: shard }, ':due': { N: String(due) } },
-      Limit: 1,
-    }),
-  )
+  const { Items = [] } = await queryFirstPage(dynamo, {
+    TableName: outboxTable,
+    IndexName: OUTBOX_TABLE.index?.name,
+    KeyConditionExpression: `#shard = :shard AND #due ${comparison} :due`,
+    ExpressionAttributeNames: { '#shard': 'shard', '#due': 'due' },
+    ExpressionAttributeValues: { ':shard': { S: shard }, ':due': { N: String(due) } },
+    Limit: 1,
+  })
   return Items.length > 0
 }

@@ -1,6 +1,6 @@
 import { gunzipSync } from 'node:zlib'
-import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../../aws/batch-read.ts'
+import { queryFirstPage } from '../../aws/first-page.ts'
 import { regionOf } from '../../aws/region.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
@@ -37,7 +37,7 @@ export async function readVerifierItem<State>({
     KeyConditionExpression: 'pk = :pk AND sk < :pages',
     ExpressionAttributeValues: { ':pk': { S: VERIFIER_PK }, ':pages': { S: PAGE_PREFIX } },
   }
-  let page = await dynamo.send(new QueryCommand(query))
+  let page = await queryFirstPage(dynamo, query)
   while (page.Items?.length) {
     const region = await regionOf(dynamo)
     const { state, revision, v } = page.Items.find(({ sk }) => sk?.S === region) ?? {}
@@ -47,7 +47,7 @@ export async function readVerifierItem<State>({
       throw new OutboxError('INVALID_USE', 'A newer version has stored the result of `verify`. Update dynamodb-outbox.')
 
     if (page.LastEvaluatedKey === undefined) break
-    page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: page.LastEvaluatedKey }))
+    page = await queryFirstPage(dynamo, { ...query, ExclusiveStartKey: page.LastEvaluatedKey })
   }
   return undefined
 }

@@ -1,4 +1,5 @@
-import { type DynamoDBClient, GetItemCommand, QueryCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { type DynamoDBClient, GetItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { queryFirstPage } from '../../aws/first-page.ts'
 import { type Heartbeat, heartbeatKey, heartbeatUpdate, readHeartbeat } from '../../table/heartbeat.ts'
 import { countQuery } from '../../table/queries.ts'
 import { itemKey } from '../../table/row.ts'
@@ -25,7 +26,7 @@ export type HeartbeatStore = {
 export function createHeartbeatStore(client: DynamoDBClient, tableName: string): HeartbeatStore {
   return {
     countShard: async (shard, signal) => {
-      const { Count } = await client.send(new QueryCommand(countQuery(tableName, shard)), { abortSignal: signal })
+      const { Count } = await queryFirstPage(client, countQuery(tableName, shard), signal)
       return Count ?? 0
     },
     readHeartbeat: async (region, signal) => {
