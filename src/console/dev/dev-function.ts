@@ -24,7 +24,7 @@ export type Wake = (receiptHandle: string) => Promise<void>
  *   was in the start-up code when a file was saved                at once, to the new code
  *   timed out before a process was ready for it                   when one is ready
  *   died with a process that it shared                            at once, to a process of its own
- *   ran older code, and crashed or was ended as too slow          when the new code has loaded
+ *   ran older code, and crashed or was ended by the save          when the new code has loaded
  *   failed in another way, such as by code that does not load     when the code has loaded again
  */
 

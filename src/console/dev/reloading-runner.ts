@@ -12,7 +12,7 @@ export type ReloadingRunner<Event> = Runner<Event> & {
 }
 
 export const REPLACED: Error = new Error('The code has changed before it reached its consumer.')
-export const OUTDATED: Error = new Error('dev has ended this slow run, to repeat it with the code that you have saved.')
+export const OUTDATED: Error = new Error('dev has ended this run, to repeat it with the code that you have saved.')
 
 /** A runner whose module can be loaded again after its code has changed. */
 export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRunner<Event> {

@@ -1,5 +1,6 @@
 import { pluralize } from '../../base/words.ts'
 import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
+import { commitText } from '../views/commit-outcomes.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
 import { AbsentRetries } from './absent-retries.tsx'
 import { postAction } from './api-client.ts'
@@ -35,8 +36,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
             </div>
             {handlers.every((one) => one.stateName === 'not started') && stateName !== 'not started' && (
               <p>
-                <StateLabel name={stateName} />{' '}
-                {stateName === 'unhandled' ? 'No handler takes this type.' : 'No handler has run yet.'}
+                <StateLabel name={stateName} /> {whyNoRun(event)}
               </p>
             )}
             <Steps steps={steps} />
@@ -49,6 +49,17 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
       })}
     </ol>
   )
+}
+
+/** Says "yet" only if a handler may still run the event. */
+function whyNoRun({ stateName, isIgnored, isMoved, handlers }: TimelineEvent): string {
+  if (stateName === 'unhandled') return 'No handler takes this type.'
+  if (isIgnored) return 'Its type is ignored, so no handler runs it.'
+  if (isMoved) return 'Its timer was moved, so a later event replaces it.'
+  if (['canceled', 'discarded', 'forgotten'].includes(stateName)) return 'No handler will run it.'
+  return stateName === 'relayed' && handlers.length === 0
+    ? 'No handler is known to take it.'
+    : 'No handler has run yet.'
 }
 
 function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
@@ -161,13 +172,7 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
         </Collapsible>
       )}
       {committed && (
-        <Collapsible
-          summary={
-            step.hasPages
-              ? 'What the last page of this run committed'
-              : `Committed ${pluralize(committed.items.length, 'item')} and ${pluralize(committed.events.length, 'event')}`
-          }
-        >
+        <Collapsible summary={step.hasPages ? 'What the last page of this run committed' : commitText(committed)}>
           <Lines lines={JSON.stringify(committed, undefined, 2).split('\n')} />
         </Collapsible>
       )}

@@ -3,11 +3,11 @@ import { omitUndefined } from '../../base/members.ts'
 import { TIMEOUT_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import { pluralize } from '../../base/words.ts'
-import type { Committed } from '../../handler/task/local-report.ts'
 import type { HandlerState } from '../../ops/planned-waits.ts'
 import { failureBeforeTurn, headwayOf, plannedWait, shownRow, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { userFrames } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
+import type { MarkedCommit } from './commit-outcomes.ts'
 import { limitText } from './limit-text.ts'
 
 /** Describes an event's state in one handler. Shared by the terminal output of `dev` and the console. */
@@ -25,7 +25,7 @@ export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
   readonly failedBefore?: string
   /** The items and events that the handler committed. Available only under `dev`. */
-  readonly committed?: Committed
+  readonly committed?: MarkedCommit
 }
 
 /**
@@ -92,7 +92,7 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.isOutdated) return { ...result(' with the new code', 'retrying'), hasCrashed: true }
+      if (ending.isOutdated) return result(' to run again with the code that you have saved', 'waiting')
       if (ending.timedOut) return { ...result(', its run timed out', 'retrying'), hasCrashed: true }
       return { ...result(' after a minute, its process crashed', 'retrying'), hasCrashed: true }
   }

@@ -24,8 +24,9 @@ import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
 import type { ApiResponses, ConsoleInfo, DevFile, DevTools, EventDetails } from './api.ts'
 import { loadProblem } from './dev-problems.ts'
+import { markIfMoved, markMoved } from './moved-timers.ts'
 import { ownSteps, timelineEventOf, unstartedHandlers } from './timeline-event.ts'
-import { readWholeChain } from './whole-chain.ts'
+import { isWide, readWholeChain } from './whole-chain.ts'
 
 /*
  * What does the console's screen for one event show? Everything that the command `show` reads (the *view*), plus a
@@ -51,6 +52,8 @@ type Related = {
   readonly events: readonly ChainEvent[]
   /** Whether some are missing from `events`, because they are on a later page, or only counted. */
   readonly hasMore: boolean
+  /** Whether one level of the tree has many events of one type. */
+  readonly isWide: boolean
   readonly responseFields: Pick<EventDetails, 'chain' | 'summary'>
 }
 
@@ -76,12 +79,14 @@ export async function readEventDetails(
 
   // The response has its own forms of `chain` and `notes`. It passes the view's other fields on.
   const { chain: _, notes: __, ...facts } = view
+  const labeled = markMoved(await withLabels(system, timelineOf(related.events, facts, dev)))
+  const timeline = await Promise.all(labeled.map((one) => (one.id === view.id ? markIfMoved(system, one) : one)))
   return {
     ...facts,
     ...related.responseFields,
     runs: dev?.runs(view.id) ?? [],
-    timeline: await withLabels(system, timelineOf(related.events, facts, dev)),
-    isFanOut: isFanOut(view, related),
+    timeline,
+    isFanOut: isFanOut(view, related, timeline),
     ...notesOf(system, view, dev),
     ...(dev && { unchecked: view.unchecked ?? [] }),
     // `unchecked` would only guess why such a consumer has not stored its handlers.
@@ -134,15 +139,15 @@ export function notFoundText(query: Query, { mode, options }: ConsoleInfo): stri
 
 async function readFolded(system: CheckedSystem, view: InternalEventView, dev: DevTools | undefined): Promise<Related> {
   const event = await readEventById(system, view.id, view.event)
-  const { events, summary } = await readWholeChain(system, event, dev)
-  return { events, hasMore: summary.kinds.length > 0, responseFields: { summary } }
+  const { summary, ...chain } = await readWholeChain(system, event, dev)
+  return { ...chain, hasMore: summary.kinds.length > 0, responseFields: { summary } }
 }
 
 /** The view has a `chain` only if there are related events. */
 function relatedInView(view: InternalEventView): Related {
   const { chain } = view
-  if (chain === undefined) return { events: [asChainEvent(view)], hasMore: false, responseFields: {} }
-  return { events: chain.events, hasMore: chain.more, responseFields: { chain } }
+  if (chain === undefined) return { events: [asChainEvent(view)], hasMore: false, isWide: false, responseFields: {} }
+  return { events: chain.events, hasMore: chain.more, isWide: isWide(chain.events), responseFields: { chain } }
 }
 
 function asChainEvent({ id, event, row, handlers, owedBy, skippedBy }: InternalEventView): ChainEvent {
@@ -170,16 +175,20 @@ function timelineOf(
 ): EventDetails['timeline'] {
   return events.map((event) =>
     event.id === view.id
-      ? timelineEventOf({ ...event, handlers: view.handlers }, ownSteps(view), dev)
+      ? {
+          ...timelineEventOf({ ...event, handlers: view.handlers }, ownSteps(view), dev),
+          ...(view.notSent === 'ignored' && { isIgnored: true }),
+        }
       : timelineEventOf(event, [], dev),
   )
 }
 
 /** Whether a handler works in pages, or has written effects that the timeline may not show in full. */
-function isFanOut({ handlers }: InternalEventView, { hasMore }: Related): boolean {
+function isFanOut({ handlers }: InternalEventView, related: Related, timeline: EventDetails['timeline']): boolean {
   const worksInPages = handlers.some(({ paged }) => paged !== undefined)
   const hasEffects = handlers.some(({ wrote = [] }) => wrote.length > 0)
-  return worksInPages || (hasEffects && hasMore)
+  const isRecurring = !related.isWide && timeline.some(({ timer }) => timer !== undefined)
+  return worksInPages || (hasEffects && related.hasMore && !isRecurring)
 }
 
 function notesOf(

@@ -22,6 +22,7 @@ import { isFailed, worstOf } from './describe-state.ts'
 import { nameOf } from './event-name.ts'
 import { countKinds } from './fold.ts'
 import { isEventRow, lineOf, localLines, readLocalTables, withLocalLabels } from './local-events.ts'
+import { markMoved } from './moved-timers.ts'
 import { timelineEventOf } from './timeline-event.ts'
 
 const MAX_LINES = 200
@@ -79,7 +80,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   )
   const lines = shown.map((line) => unlabeled.find(({ id }) => id === line.id) ?? line)
   const kinds = countKinds([...lines, ...found.slice(MAX_LINES)])
-  return { ...searched, events: lines, more, isCut: searched.more, kinds }
+  return { ...searched, events: markMoved(lines), more, isCut: searched.more, kinds }
 }
 
 /** An id has its own rule. A sequence number counts if the list shows it, or if `wanted` may name its group too. */

@@ -64,11 +64,15 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
   }
   const stateName = findWorst() ?? stateNameInChain(event) ?? 'unknown'
 
+  const ignores = ({ outline }: DevFile): boolean => outline?.ignore.includes(event.type ?? '') === true
+  const isIgnored = stateName === 'relayed' && handlers.length === 0 && dev?.files().some(ignores)
+
   const { state: inOutbox, ...facts } = event
   return {
     ...facts,
     stateName,
     isDeadItself: isDead || inOutbox === 'dead',
+    ...(isIgnored && { isIgnored }),
     ...omitUndefined({ progress: progressOf(stateName, handlers) }),
     handlers,
     steps: inOrder([...own, ...crashes]),

@@ -16,8 +16,9 @@ import { countKinds, NOT_READ } from './fold.ts'
  *   2. An effect of a shown event is shown if its type is rare, until `MAX_DETAILED` events are shown.
  *   3. All other events are counted.
  *
- * A type is rare if it occurs at most `MAX_ALIKE` times in the tree. Below the requested event, only that subtree
- * counts. So its effects are shown even if their type is frequent elsewhere.
+ * A type is rare if it occurs at most `MAX_ALIKE` times on that level of the tree. So the rounds of a recurring timer are
+ * shown, however many there are. Below the requested event, only that subtree counts. So its effects are shown even if
+ * their type is frequent elsewhere.
  */
 
 const MAX_CAUSES = 25
@@ -29,7 +30,7 @@ export async function readWholeChain(
   system: CheckedSystem,
   event: FoundEvent,
   dev: DevTools | undefined,
-): Promise<{ readonly events: readonly ChainEvent[]; readonly summary: ChainSummary }> {
+): Promise<{ readonly events: readonly ChainEvent[]; readonly summary: ChainSummary; readonly isWide: boolean }> {
   const [causes, findProgress] = await Promise.all([readCauses(system, event, MAX_CAUSES), readProgress(system)])
   const { path, nodes, gaps } = await readEventTree({ system, findProgress, dev }, [...causes.toReversed(), event])
 
@@ -42,10 +43,20 @@ export async function readWholeChain(
   )
 
   const kinds = countKinds(nodes.filter((node) => !shown.has(node)).map(toCounted))
-  return { events, summary: { kinds, ...gaps, ...omitUndefined({ earlier: path[0]?.names?.cause }) } }
+  const summary = { kinds, ...gaps, ...omitUndefined({ earlier: path[0]?.names?.cause }) }
+  return { events, summary, isWide: isWide(nodes.map(({ depth, names }) => ({ depth, ...namesOf(names) }))) }
 }
 
-type NodesByType = ReadonlyMap<string | undefined, readonly EventNode[]>
+type NodesByType = ReadonlyMap<string, readonly EventNode[]>
+
+const typeOnLevel = ({ depth, names }: EventNode): string => `${depth} ${names?.type}`
+
+/** Whether some type is not rare. A chain that is only long is no fan-out. */
+export function isWide(events: readonly Pick<ChainEvent, 'depth' | 'type'>[]): boolean {
+  return Map.groupBy(events, ({ depth, type }) => `${depth} ${type}`)
+    .values()
+    .some(({ length }) => length > MAX_ALIKE)
+}
 
 /** Rules 1 and 2. The set is in depth-first order. */
 function chooseShown(path: readonly EventNode[]): ReadonlySet<EventNode> {
@@ -57,7 +68,7 @@ function chooseShown(path: readonly EventNode[]): ReadonlySet<EventNode> {
     shown.add(node)
     const byType = node === requested ? descendantsByType(node) : inTree
     for (const effect of node.effects ?? []) {
-      const alike = byType.get(effect.names?.type) ?? []
+      const alike = byType.get(typeOnLevel(effect)) ?? []
       const isRare = alike.length <= MAX_ALIKE
       if (path.includes(effect) || (isRare && shown.size < MAX_DETAILED)) show(effect, byType)
     }
@@ -71,7 +82,7 @@ function descendantsByType(top: EventNode): NodesByType {
   const descendants = [...(top.effects ?? [])]
   // The loop also visits the nodes that it appends.
   for (const { effects = [] } of descendants) for (const effect of effects) descendants.push(effect)
-  return Map.groupBy(descendants, ({ names }) => names?.type)
+  return Map.groupBy(descendants, typeOnLevel)
 }
 
 function toCounted({ id, names, state = { stateName: NOT_READ } }: EventNode): CountedEvent {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import type { LocalReport } from '../../handler/task/local-report.ts'
+import type { LocalReport, Reporter } from '../../handler/task/local-report.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Subscription } from '../type-router.ts'
 import { asFailedStart, isFailedStart } from './failed-start.ts'
@@ -15,10 +15,12 @@ export async function askConsumer(
   runner: Runner<SqsEvent>,
   clock: Clock,
   onTimeout: 'everything' | 'reject' = 'everything',
+  onReport?: Reporter,
 ): Promise<Subscription> {
   let takes: Subscription = 'everything'
   const report = (said: LocalReport): void => {
     if ('outline' in said) takes = said.outline
+    onReport?.(said)
   }
 
   const outcome = await createFunction({}, { clock, runner, report }).invoke({ Records: [] })

@@ -1,12 +1,13 @@
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
-import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
+import { DEFINITIONS_HOOK_KEY, REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
 import { REPORT_ENDING } from './script-ending.ts'
 import { SEND_TO_PARENT } from './script-messages.ts'
 
 /**
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
  * request id, and with the handler whose code has printed it. It also reports each loaded file to the parent process,
- * which watches those files for changes, and why the process ends.
+ * which watches those files for changes, and why the process ends. An event with `define` goes to the consumer's event
+ * definitions, instead of to its handler.
  */
 const FOR_DEV = `
 ${REPORT_ENDING}
@@ -25,6 +26,13 @@ require('node:module').registerHooks?.({
     return resolved
   },
 })
+let applyDefinitions
+wrap = (handler) => async (event, context) => {
+  context[Symbol.for('${DEFINITIONS_HOOK_KEY}')] = (apply) => { applyDefinitions = apply }
+  if (event.define === undefined) return handler(event, context)
+  if (applyDefinitions === undefined) await handler({ Records: [] }, context)
+  return applyDefinitions(event.define)
+}
 afterLoad = () => Object.keys(require.cache).forEach(tell)
 for (const stream of [process.stdout, process.stderr]) {
   const write = stream.write.bind(stream)
@@ -46,6 +54,7 @@ ${SEND_TO_PARENT}
 const [url, name] = process.argv.slice(1)
 const request = new (require('node:async_hooks').AsyncLocalStorage)()
 let afterLoad
+let wrap = (handler) => handler
 let describe = (error) => ({ message: String(error?.message ?? error) })
 let suspected = 'start-up code'
 ${isDev ? FOR_DEV : ''}
@@ -94,7 +103,7 @@ process.on('message', async ({ event, fields, requestId, deadline, scale, report
     sendToParent({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
   }
   try {
-    const handler = await loaded
+    const handler = wrap(await loaded)
     sendToParent({ requestId, response: await request.run({ requestId }, handler, event, context) })
   } catch (error) {
     sendToParent({ requestId, error: { name: error?.name ?? 'Error', ...describe(error) } })

@@ -10,8 +10,8 @@ export function draftOf(type: string, earlier: ApiResponses['last-event'], sourc
 }
 
 /**
- * Returns the names of the form fields that the user has typed into, which prefilling must not overwrite. A field
- * counts as typed if it is not empty, and its value does not come from one of the earlier prefills in `replaceable`.
+ * Returns the names of the form fields that prefilling must not overwrite, if the user has edited them: those that are
+ * not empty, and whose value does not come from one of the earlier prefills in `replaceable`.
  */
 export function typedFields(current: Draft, replaceable: readonly Draft[]): readonly (keyof Draft)[] {
   return (['source', 'group', 'data'] as const).filter(

@@ -1,12 +1,16 @@
 import { useSignal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
+import { useContext, useEffect, useRef } from 'preact/hooks'
+import { omitUndefined } from '../../../base/members.ts'
 import type { PartialEventNames } from '../../../ops/stored-messages/dead-item.ts'
 import type { CommitResult, EnqueuedEvent } from '../../../transaction/commit.ts'
-import type { ApiResponses } from '../../views/api.ts'
+import type { ApiResponses, FormPreview } from '../../views/api.ts'
 import { fetchApi, postAction, useApi } from '../api-client.ts'
 import { TruncatedList } from '../collapsible.tsx'
 import { ActionButton, eventAddress, ignoreHeldEnter } from '../parts.tsx'
+import { StatusContext } from '../status.ts'
+import { DEFINED, useDefinedNames } from './defined-names.ts'
 import { type Draft, draftOf, typedFields } from './draft.ts'
+import { parseData } from './parse-data.ts'
 
 const FIELDS = ['type', 'source', 'key', 'group'] as const
 const JUST_FILLED = 'Not sent yet, because the form has just been filled for this type. Check it, and send again.'
@@ -23,7 +27,8 @@ type Origin = {
  * The form for sending a test event. `types` lists the event types that handlers subscribe to.
  *
  * Until the user touches the form, it shows the app's latest event. Choosing a type prefills it from the latest event
- * of that type, but keeps the fields that the user has edited.
+ * of that type, but keeps the fields that the user has edited. If a handler has a definition for the type, the source
+ * and the group follow that instead.
  */
 export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const form = useRef<HTMLFormElement>(null)
@@ -36,6 +41,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const latest = useApi('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
 
   const field = (name: string): HTMLInputElement => form.current?.elements.namedItem(name) as HTMLInputElement
+  const defined = useDefinedNames(field)
   const current = (): Draft => ({
     type: field('type').value,
     source: field('source').value,
@@ -51,13 +57,17 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   const fill = (type: string, earlier: ApiResponses['last-event'], replaces?: Draft): boolean => {
     const now = current()
     const draft = draftOf(type, earlier, now.source || undefined)
-    const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat())
+    const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat()).filter(
+      (name) => name === 'data' || defined.typed.has(name),
+    )
+    for (const name of DEFINED) if (!typed.includes(name)) defined.typed.delete(name)
 
     const changed = (['source', 'group', 'data'] as const).filter(
       (name) => !typed.includes(name) && now[name] !== draft[name],
     )
     for (const name of changed) field(name).value = draft[name]
     origin.value = { draft, isFound: earlier.type !== undefined, hasData: 'data' in earlier, kept: typed }
+    void defined.update()
     return changed.length > 0
   }
 
@@ -67,6 +77,9 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     field('type').value = first ?? ''
     fill(first ?? '', latest)
   }, [JSON.stringify(latest), first])
+
+  const loadedAt = useContext(StatusContext).status?.loadedAt
+  useEffect(() => void defined.update(), [loadedAt])
 
   const use = (): void => {
     isUsed.value = true
@@ -99,24 +112,41 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   // Not on `change`, because the click or the Enter key that sends the form causes that event too.
   const editType = (): void => void choose(field('type').value).catch(() => {})
 
+  const editName = (name: string): void => {
+    if (field(name).value.trim() === '') defined.typed.delete(name)
+    else defined.typed.add(name)
+  }
+
   const send = async (): Promise<void> => {
     use()
     sent.value = undefined
     for (const name of FIELDS) field(name).value = field(name).value.trim()
-    if (form.current?.reportValidity() !== true) return
+    if (field('type').value === '') throw new Error('Not sent. Pick or type the type of the event.')
 
     const draft = { ...current(), key: field('key').value }
     if (await prefilling.current) throw new Error(JUST_FILLED)
 
-    const names: PartialEventNames = Object.fromEntries(
-      FIELDS.map((name) => [name, draft[name]]).filter(([, value]) => value !== ''),
-    )
-    const { events } = await postAction<CommitResult>('send', { ...names, data: parseData(draft.data.trim() || '{}') })
+    const given = FIELDS.filter((name) => draft[name] !== '').map((name) => [name, draft[name]] as const)
+    const isFilled = (name: string): boolean => DEFINED.some((one) => one === name) && !defined.typed.has(name)
+    const { typed = [], filled } = Object.groupBy(given, ([name]) => (isFilled(name) ? 'filled' : 'typed'))
+    const skip = field('skipSchema')
+    const { events, source, group } = await postAction<CommitResult & FormPreview>('send', {
+      ...Object.fromEntries(typed),
+      data: parseData(draft.data),
+      filled: filled && Object.fromEntries(filled),
+      skipSchema: skip?.checked || undefined,
+    })
 
+    const names: PartialEventNames = { ...Object.fromEntries(given), ...omitUndefined({ source, group }) }
     sent.value = events[0] && { ...names, ...events[0] }
     lastSent.current = draft
+    // The user must ask for bad data each time.
+    if (skip) skip.checked = false
     if (origin.value?.isFound === false) origin.value = { ...origin.value, isFound: undefined }
   }
+
+  const { isDefined, hasGroup, source: definedSource } = defined.preview.value ?? {}
+  const fromDefinition = [definedSource && 'source', hasGroup && 'group'].filter(Boolean)
 
   return (
     <section>
@@ -132,14 +162,14 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
           </fieldset>
         )}
       </TruncatedList>
-      <form ref={form} class="send" onFocusIn={use} onKeyDown={ignoreHeldEnter}>
+      <form ref={form} class="send" noValidate onFocusIn={use} onKeyDown={ignoreHeldEnter}>
         <label>
           type <input name="type" required list="types" onInput={editType} />
         </label>
         {FIELDS.slice(1).map((name) => (
           <label key={name}>
             {name}
-            <input name={name} required={name === 'source'} />
+            <input name={name} onInput={() => editName(name)} onBlur={() => field(name).value || defined.update()} />
           </label>
         ))}
         <datalist id="types">
@@ -148,8 +178,13 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
           ))}
         </datalist>
         <label class="whole">
-          data, as JSON <textarea name="data" rows={5} />
+          data, as JSON <textarea name="data" rows={5} onInput={defined.update} />
         </label>
+        {isDefined && (
+          <label class="whole choice">
+            <input name="skipSchema" type="checkbox" /> Skip the schema, to try bad data
+          </label>
+        )}
         <div class="whole note" aria-live={isUsed.value ? 'polite' : 'off'}>
           {origin.value?.isFound === false && 'No event of this type has been sent yet.'}
           {origin.value?.isFound && `Filled from the last ${origin.value.draft.type.trim()}.`}
@@ -160,6 +195,11 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
               <ActionButton run={() => pick(field('type').value, current())}>Replace</ActionButton>
             </>
           )}
+          {fromDefinition.length > 0 &&
+            ` Its definition gives the ${fromDefinition.join(' and ')}, unless you type one.`}
+          {hasGroup === false &&
+            origin.value?.draft.group &&
+            ' No handler has a definition with a group, so check the group yourself.'}
         </div>
         <div class="whole primary">
           <ActionButton type="submit" run={send}>
@@ -177,23 +217,4 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
       </form>
     </section>
   )
-}
-
-/**
- * Parses the payload as JSON. An integer that is too large for a JavaScript number becomes a string, so that it is not
- * rounded. A handler receives such an integer as a string too. Throws for a number that would become `null` or 0.
- */
-function parseData(text: string): unknown {
-  const exact = (_: string, value: unknown, { source = '' } = {}): unknown => {
-    if (/^-?\d+$/.test(source)) return Number.isSafeInteger(value) ? value : source
-    if (typeof value === 'number' && (!Number.isFinite(value) || (value === 0 && /^[^e]*[1-9]/i.test(source))))
-      throw new RangeError(`The number ${source} is out of range for JavaScript. Put it in quotes.`)
-    return value
-  }
-
-  try {
-    return JSON.parse(text, exact)
-  } catch (error) {
-    throw error instanceof SyntaxError ? new Error(`The data is not JSON. ${error.message}`) : error
-  }
 }

@@ -3,6 +3,7 @@ import { useLocation } from 'preact-iso/router'
 import { pluralize } from '../../../base/words.ts'
 import { failedBeforeTurn } from '../../../ops/format-limits.ts'
 import type { ListedRetry } from '../../views/api.ts'
+import { retriesIn } from '../../views/figures.ts'
 import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
 import { pausedText } from '../../views/paused-text.ts'
@@ -38,10 +39,12 @@ export function RetriesScreen() {
 function Retries() {
   const { isDev } = useAbout()
   const { query } = useLocation()
-  const { data, error } = useApi('retries', { every: isDev ? 1500 : 30_000, query })
+  const { status } = useContext(StatusContext)
+  const hasSome = status !== undefined && retriesIn(status) > 0
+  const { data, error, isBehind } = useApi('retries', { every: isDev ? 1500 : 30_000, query, version: String(hasSome) })
   const { next, unchecked } = data.value ?? {}
   const items = data.value?.items.filter((retry) => !isPaging(retry))
-  const { status } = useContext(StatusContext)
+  const where = (query['after'] ?? next) === undefined ? '' : 'on this page '
   const { pauses = [], concerns = [], paused } = status ?? {}
   // `status` has one concern for each pause, in the same order.
   const texts = concerns.filter(({ kind }) => kind === 'paused')
@@ -73,7 +76,7 @@ function Retries() {
       {items?.length === 0 && (
         <section>
           <p class="empty">
-            No event {(query['after'] ?? next) !== undefined && 'on this page '}is retrying or waiting for a turn.
+            {hasSome && isBehind ? 'Loading …' : `No event ${where}is retrying or waiting for a turn.`}
           </p>
         </section>
       )}

@@ -1,19 +1,20 @@
+import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import { formatTime } from '../../../ops/format.ts'
 import type { EventLine } from '../../views/api.ts'
-import { postAction, useApi } from '../api-client.ts'
-import { ActionButton, ErrorAlert, EventLink, eventAddress, Loading, nameOf, Table, Time, useAbout } from '../parts.tsx'
+import { useApi } from '../api-client.ts'
+import { ErrorAlert, EventLink, eventAddress, Loading, nameOf, Table, Time, useAbout } from '../parts.tsx'
+import { StatusContext } from '../status.ts'
+import { TimerButtons } from '../timer-buttons.tsx'
 
 export function TimersScreen() {
   const { isDev } = useAbout()
-  const { data, error } = useApi('timers', { every: isDev ? 1500 : 30_000 })
+  const hasSome = Boolean(useContext(StatusContext).status?.scheduled.count)
+  const { data, error, isBehind } = useApi('timers', { every: isDev ? 1500 : 30_000, version: String(hasSome) })
   const { route } = useLocation()
 
-  const sendNow = async ({ id, ...names }: EventLine): Promise<void> => {
-    await postAction('send-now', { id })
-    // Leave the list, because the next row moves up, and a second click would send that event too.
-    route(eventAddress(id, names))
-  }
+  // Leave the list after an action, because the next row moves up, and a second click would take that event too.
+  const buttons = (line: EventLine) => <TimerButtons event={line} onDone={() => route(eventAddress(line.id, line))} />
 
   return (
     <>
@@ -23,8 +24,9 @@ export function TimersScreen() {
       <section>
         <Table
           rows={data.value?.events}
-          keyOf={({ id }) => id}
-          empty="No event is scheduled."
+          // A recurring timer keeps its row, so that its buttons do not vanish during a click.
+          keyOf={({ id, source, timer }) => (timer === undefined ? id : `${source} ${timer}`)}
+          empty={hasSome && isBehind ? 'Loading …' : 'No event is scheduled.'}
           columns={{
             Type: EventLink,
             Source: ({ source }) => source,
@@ -37,9 +39,7 @@ export function TimersScreen() {
                 {formatTime(due)} <Time at={due} />
               </>
             ),
-            ...(isDev && {
-              Action: (line: EventLine) => <ActionButton run={() => sendNow(line)}>Send now</ActionButton>,
-            }),
+            ...(isDev && { Action: buttons }),
           }}
         />
         {data.value?.more && <p class="note">These are the next ones. More events are scheduled after them.</p>}
