@@ -1,44 +1,76 @@
+import { isDeepStrictEqual } from 'node:util'
 import { isObject } from '../../base/members.ts'
-import { memberPath } from '../json.ts'
 import type { StandardSchema } from '../standard-schema.ts'
-import type { Place } from './places.ts'
-
-type JsonSchema = Record<string, unknown>
-type Converter = Readonly<Record<'input' | 'output', (options: object) => JsonSchema>>
-type Declaration = { readonly hasDefault: boolean; readonly isUnchecked: boolean }
-/** The declared properties by their path without indexes, such as `data.lines[].sku`. */
-type Declarations = ReadonlyMap<string, Declaration>
-type ZodNode = { readonly zodSchema: { _zod: { def: { type: string } } }; readonly jsonSchema: JsonSchema }
+import { type Branch, declarationsAt, descriptionsLike, isBehindPreprocess } from './branches.ts'
+import { valuesIn } from './compare.ts'
+import { describe } from './describe.ts'
+import type { Description } from './description.ts'
+import { leavesIn, ownersOf, type Place, placesAt, valueAt } from './places.ts'
 
 /**
- * Without these, Zod throws for a schema that has a `Date`, omits the default of a property with a transform, and
- * describes `unknown` like any type that JSON lacks.
+ * Tells whether a schema declares a default for a property that the data lacks. In a union, each branch that the data
+ * can take must have one. An empty default counts as none, because a transform fills it in with `??` or `||`.
  */
-const ZOD_OPTIONS = {
-  unrepresentable: 'any',
-  override: ({ zodSchema, jsonSchema }: ZodNode): void => {
-    const { def } = zodSchema._zod
-    if ('defaultValue' in def) jsonSchema['default'] = true
-    if (def.type !== 'optional') jsonSchema['unchecked'] = def.type === 'unknown' || def.type === 'any'
-  },
+export function declarationOf(schema: StandardSchema, place: Place): 'default' | 'no-default' | 'unknown' {
+  const declarations = declarationsAt(describe(schema).input, place)
+  if (declarations.flat().length === 0) return 'unknown'
+  return declarations.every((branch) => branch.some(hasDefault)) ? 'default' : 'no-default'
 }
-/** Definitions that refer to each other can have exponentially many paths. */
-const MAX_NODES = 10_000
 
-const known = new WeakMap<StandardSchema, readonly [Declarations, Declarations]>()
+function hasDefault(description: Description): boolean {
+  if (description.getDefault === undefined) return 'default' in description && description.default !== null
+  return resultOf(description.getDefault).every((value) => (value ?? '') !== '')
+}
 
-/** Tells how a schema declares a property. Only a library that can express it as Standard JSON Schema knows. */
-export function declarationOf(schema: StandardSchema, { path }: Place): 'default' | 'no-default' | 'unknown' {
-  const [input, output] = sidesOf(schema)
-  const wanted = withoutIndexes(path)
-  if (!input.has(wanted)) return 'unknown'
+/** Returns the single values in an added property that are not what the schema declares as a default or fallback. */
+export function undeclaredValuesIn(schema: StandardSchema, added: Place): Place[] {
+  const { input, output } = describe(schema)
+  const descriptions = declarationsAt(input, added).flat()
+  if (descriptions.length === 0) return leavesIn(added)
+
+  const own = valuesOf(descriptions)
   // The default of a pipe's last step shows only in the output.
-  return input.get(wanted)?.hasDefault || output.get(wanted)?.hasDefault ? 'default' : 'no-default'
+  const defaults = own.length > 0 ? own : valuesOf(descriptionsLike(output, added))
+  return defaults.length === 0 ? leavesIn(added) : valuesBeyond(defaults, added, input)
+}
+
+/** A default such as `{}` gains the defaults of its properties. */
+function valuesBeyond(defaults: unknown[], place: Place, input: Description): Place[] {
+  if (defaults.some((value) => isSameJson(value, place.value))) return []
+  const members = placesAt(place)
+  if (members.length === 0) return [place]
+
+  return members.flatMap((member) => {
+    const parts = defaults.map((value) => Object(value)[member.name])
+    return valuesBeyond([...parts, ...valuesOf(declarationsAt(input, member).flat())], member, input)
+  })
+}
+
+/** Whether a `preprocess` can have moved another property to this place. */
+export const isPreprocessed = (schema: StandardSchema, place: Place): boolean =>
+  isBehindPreprocess(describe(schema).input, place)
+
+/**
+ * Whether a schema declares a place, and a fallback for it or for an object around it. Another branch of a union can
+ * strip the same property. So each branch that the data can take must agree, unless `output` has the fallback there.
+ */
+export function hasFallback(schema: StandardSchema, place: Place, output: unknown): boolean {
+  const at = (one: Place): Branch[] => declarationsAt(describe(schema).input, one)
+  const isCaught = (one: Place): boolean => at(one).every((branch) => branch.some(({ getFallback }) => getFallback))
+  const declarations = at(place)
+  if (declarations.every(({ length }) => length > 0) && [place, ...ownersOf(place)].some(isCaught)) return true
+
+  const result = valueAt(output, place)
+  if (result === undefined || result === place.value) return false
+  const fallbacks = declarations.flat().flatMap(({ getFallback }) => resultOf(getFallback))
+  return fallbacks.some((value) => isSameJson(value, result))
 }
 
 /** Whether Zod declares a property as `unknown` or `any`, without a fallback or a transform of its own. */
-export const isUnchecked = (schema: StandardSchema, { path }: Place): boolean =>
-  sidesOf(schema)[0].get(withoutIndexes(path))?.isUnchecked === true
+export function isUnchecked(schema: StandardSchema, place: Place): boolean {
+  const descriptions = declarationsAt(describe(schema).input, place).flat()
+  return descriptions.length > 0 && descriptions.every((description) => description.isUnchecked)
+}
 
 /**
  * Returns the properties that Zod declares in no spelling, in objects that no transform follows. There, the output has
@@ -46,49 +78,33 @@ export const isUnchecked = (schema: StandardSchema, { path }: Place): boolean =>
  */
 export function surelyUndeclared(schema: StandardSchema, places: Place[]): Place[] {
   if (schema['~standard'].vendor !== 'zod') return []
-  const [input, output] = sidesOf(schema)
-  const declared = new Set([...input.keys(), ...output.keys()].map(anySpelling))
-  const listed = new Set(output.keys().map((path) => ownerPath(anySpelling(path))))
-  return places.filter(({ path }) => !declared.has(anySpelling(path)) && listed.has(ownerPath(anySpelling(path))))
+  const { input, output } = describe(schema)
+  const isDeclared = (place: Place): boolean => [input, output].some((side) => descriptionsLike(side, place).length > 0)
+  const listsNames = (owner: Place): boolean =>
+    descriptionsLike(output, owner).some(({ properties = {} }) => Object.keys(properties).length > 0)
+  return places.filter((place) => place.parent && listsNames(place.parent) && !isDeclared(place))
 }
 
-const withoutIndexes = (path: string): string => path.replace(/\[\d+\]/g, '[]')
-/** Turns both `data.orderLines[]` and `data["order-lines"][3]` into `data.orderlines.`. */
-const anySpelling = (path: string): string => withoutIndexes(path).split(/[.[]/).map(lettersOf).join('.')
-const lettersOf = (name: string): string => name.replace(/[^\p{L}\d]/gu, '').toLowerCase()
-const ownerPath = (path: string): string => path.replace(/[^.]*$/, '')
-
-const sidesOf = (schema: StandardSchema): readonly [Declarations, Declarations] => {
-  const sides = known.get(schema) ?? [declarationsOf(schema, 'input'), declarationsOf(schema, 'output')]
-  known.set(schema, sides)
-  return sides
+/** Returns the names of all properties that a schema declares, at any depth. */
+export function declaredNames(schema: StandardSchema): Set<string> {
+  const descriptions: Description[] = valuesIn(describe(schema).input).filter(isObject)
+  return new Set(descriptions.flatMap(({ properties }) => (isObject(properties) ? Object.keys(properties) : [])))
 }
 
-function declarationsOf({ '~standard': standard }: StandardSchema, side: keyof Converter): Declarations {
+const valuesOf = (descriptions: Description[]): unknown[] =>
+  descriptions
+    .flatMap((one) => [one.default, ...resultOf(one.getDefault), ...resultOf(one.getFallback)])
+    .filter((value) => value !== undefined)
+
+/** The list is empty if the function throws, as a fallback does that expects the issues as its argument. */
+function resultOf(getter: (() => unknown) | undefined): unknown[] {
   try {
-    const options = { target: 'draft-2020-12', ...(standard.vendor === 'zod' && { libraryOptions: ZOD_OPTIONS }) }
-    return declarationsIn((standard as { jsonSchema?: Converter }).jsonSchema?.[side](options))
+    return getter ? [getter()] : []
   } catch {
-    return new Map()
+    return []
   }
 }
 
-function declarationsIn(root: JsonSchema | undefined): Declarations {
-  const found = new Map<string, Declaration>()
-  let nodesLeft = MAX_NODES
-
-  const visit = (node: unknown, path: string, ancestors: readonly unknown[]): void => {
-    if (!isObject(node) || ancestors.includes(node) || --nodesLeft < 0) return
-    const { properties, items, anyOf, oneOf, allOf, $ref, unchecked } = node as JsonSchema
-    const inner = [...ancestors, node]
-
-    const { hasDefault = false, isUnchecked = true } = found.get(path) ?? {}
-    found.set(path, { hasDefault: hasDefault || 'default' in node, isUnchecked: isUnchecked && unchecked === true })
-    for (const [name, property] of Object.entries(Object(properties))) visit(property, memberPath(path, name), inner)
-    visit(items, `${path}[]`, inner)
-    const referenced = typeof $ref === 'string' && Object(root?.['$defs'])[$ref.replace('#/$defs/', '')]
-    for (const branch of [anyOf, oneOf, allOf, referenced].flat()) visit(branch, path, inner)
-  }
-  visit(root, 'data', [])
-  return nodesLeft < 0 ? new Map() : found
+function isSameJson(declared: unknown, value: unknown): boolean {
+  return isDeepStrictEqual(declared instanceof Date ? declared.toJSON() : declared, value)
 }

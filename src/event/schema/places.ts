@@ -41,6 +41,10 @@ export const pathsTo = (path: string): string[] =>
 /** Returns the places around a place, from its owner to the root. */
 export const ownersOf = ({ parent }: Place): Place[] => (parent ? [parent, ...ownersOf(parent)] : [])
 
+/** Returns what other data, such as a schema's output, has at a place. */
+export const valueAt = (data: unknown, { parent, name }: Place): unknown =>
+  parent ? Object(valueAt(data, parent))[name] : data
+
 export const isProperty = ({ parent }: Place): boolean => parent !== undefined && !Array.isArray(parent.value)
 
 /** Leaves out the places that are among `others`, or inside one of them. */

@@ -6,7 +6,7 @@ import * as SchemaGetter from 'effect/SchemaGetter'
 import * as v from 'valibot'
 import { z } from 'zod'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
-import { CHANGES, COUNT, FALLBACK, type Leaf, mapValues, type Shape } from './schema-shapes.ts'
+import { CHANGES, COUNT, DEPOT, FALLBACK, type Leaf, mapValues, type Shape } from './schema-shapes.ts'
 
 type Transform = (value: unknown) => unknown
 
@@ -69,6 +69,8 @@ const ZOD: Library<z.ZodType> = {
       .transform((text) => text ?? null),
     lenient: zodLenient,
     kiosk: zodLenient,
+    channel: z.enum(['up', 'down', 'other']).catch('other'),
+    depot: z.string().default(DEPOT),
     null: z.null(),
     left: z.literal('left'),
     right: z.literal('right'),
@@ -111,6 +113,8 @@ const VALIBOT: Library<v.GenericSchema> = {
     ),
     lenient: valibotLenient,
     kiosk: valibotLenient,
+    channel: v.fallback(v.picklist(['up', 'down', 'other']), 'other'),
+    depot: v.optional(v.string(), DEPOT),
     null: v.null(),
     left: v.literal('left'),
     right: v.literal('right'),
@@ -142,6 +146,8 @@ const ARKTYPE: Library<unknown> = {
     orNull: [type('string | null | false').pipe((text) => text || null), '=', false],
     lenient: arkLenient,
     kiosk: arkLenient,
+    channel: type('unknown').pipe((value) => (value === 'up' || value === 'down' ? value : 'other')),
+    depot: `string = '${DEPOT}'`,
     null: 'null',
     left: "'left'",
     right: "'right'",
@@ -181,6 +187,10 @@ const EFFECT: Library<Codec> = {
     kiosk: Schema.optional(Schema.Literals(['up', 'down'])).pipe(
       Schema.catchDecoding(() => Effect.succeedSome(undefined)),
     ),
+    channel: Schema.Literals(['up', 'down', 'other']).pipe(
+      Schema.catchDecoding(() => Effect.succeedSome('other' as const)),
+    ),
+    depot: Schema.String.pipe(Schema.withDecodingDefaultKey(Effect.succeed(DEPOT))),
     null: Schema.Null,
     left: Schema.Literal('left'),
     right: Schema.Literal('right'),

@@ -5,11 +5,12 @@ export type Properties = Record<string, unknown>
 /**
  * `count` has a constant default, `id` a generated one, and `cents` one before a transform. `orEmpty` and `orNull` have
  * `?? []` and `?? null`. `fallback` replaces an invalid number. `lenient` and `kiosk` turn an invalid choice into no
- * value, and only `kiosk` is given one.
+ * value, and only `kiosk` is given one. `channel` is given invalid choices too, and falls back to a text. `depot` has a
+ * text as its default.
  */
 export type Leaf =
   | ('text' | 'trimmed' | 'date' | 'uuid' | 'choice' | 'optional' | 'unknown')
-  | ('count' | 'id' | 'cents' | 'orEmpty' | 'orNull' | 'fallback' | 'lenient' | 'kiosk')
+  | ('count' | 'id' | 'cents' | 'orEmpty' | 'orNull' | 'fallback' | 'lenient' | 'kiosk' | 'channel' | 'depot')
 export type Fields = Readonly<Record<string, Shape>>
 
 /** A schema in no library's words. The two sides of a union are objects whose `kind` is `left` or `right`. */
@@ -23,6 +24,7 @@ export type Shape =
 
 export const COUNT = 7
 export const FALLBACK = 5
+export const DEPOT = 'main'
 
 class Instance {
   constructor(all: Properties) {
@@ -56,6 +58,7 @@ export const CHANGES = {
   rename: renamed((name) => `new_${name}`),
   wrap: (all: unknown) => ({ all }),
   addToken: ofObject((all) => ({ ...all, token: 'SECRET' })),
+  fillPin: ofObject((all) => ({ ...all, pin: all['pin'] ?? 'SECRET' })),
   bReplacesA: ofObject((all) => ({ ...all, a: all['b'] })),
   hide: (value: unknown) => new Masked(value),
   filter: (items: unknown) => (items as unknown[]).slice(1),
@@ -66,11 +69,12 @@ export type Change = keyof typeof CHANGES
 /** What the generated schemas and data may have. `isMessy` data has extra properties. */
 export type Mix = { readonly leaves: readonly Leaf[]; readonly changes: readonly Change[]; readonly isMessy: boolean }
 
+const objectOf = (all: Fields): Shape => ({ kind: 'object', fields: all })
+
 function shapes(mix: Mix, depth: number): fc.Arbitrary<Shape> {
   const leaf = fc.constantFrom(...mix.leaves).map((kind): Shape => ({ kind }))
   const inner = depth === 0 ? leaf : fc.oneof(leaf, shapes(mix, depth - 1))
   const fields = fc.dictionary(fc.constantFrom('a', 'b', 'c'), inner, { minKeys: 1, noNullPrototype: true })
-  const objectOf = (all: Fields): Shape => ({ kind: 'object', fields: all })
   const changed = (plain: fc.Arbitrary<Shape>, fitting: readonly Change[]): fc.Arbitrary<Shape> => {
     const allowed = fitting.filter((change) => mix.changes.includes(change))
     return fc
@@ -127,6 +131,8 @@ const VALUES: Readonly<Record<Leaf | 'left' | 'right', readonly unknown[]>> = {
   fallback: [FALLBACK, 0, COUNT],
   lenient: [undefined, 'up'],
   kiosk: [undefined, 'up', 'kiosk'],
+  channel: ['up', 'kiosk', null],
+  depot: [undefined, 'north'],
   left: ['left'],
   right: ['right'],
 }
@@ -184,4 +190,23 @@ export function longUnions(mix: Mix, hasStray: boolean): fc.Arbitrary<readonly [
     const items = fc.tuple(fc.array(dataOf(item, mix), { minLength: 20, maxLength: 24 }), last)
     return items.map(([first, one]) => [shape, CHANGES.copy([...first, one])] as const)
   })
+}
+
+/** A union whose one side fills `pin` with a secret, and whose other side has a default or a fallback for it. */
+export function filledUnions(mix: Mix): fc.Arbitrary<readonly [Shape, unknown]> {
+  const leaf = fc.constantFrom(...mix.leaves).map((kind): Shape => ({ kind }))
+  const fields = fc.dictionary(fc.constantFrom('a', 'b'), leaf, { noNullPrototype: true })
+  const pins = fc.constantFrom<Leaf>('depot', 'id', 'fallback', 'channel')
+
+  const unions = fc.tuple(fields, fields, pins, fc.boolean()).map(([ofFilling, ofOther, pin, fillsLeft]): Shape => {
+    const [fillingKind, otherKind] = fillsLeft ? (['left', 'right'] as const) : (['right', 'left'] as const)
+    const inner = objectOf({ ...ofFilling, pin: { kind: 'optional' }, kind: { kind: fillingKind } })
+    const filling: Shape = { kind: 'after', change: 'fillPin', inner }
+    const other = objectOf({ ...ofOther, pin: { kind: pin }, kind: { kind: otherKind } })
+    return fillsLeft ? { kind: 'union', left: filling, right: other } : { kind: 'union', left: other, right: filling }
+  })
+  const placed = unions.chain((item) =>
+    fc.constantFrom<Shape>(item, objectOf({ a: item }), { kind: 'list', item }, { kind: 'record', item }),
+  )
+  return placed.chain((shape) => fc.tuple(fc.constant(shape), dataOf(shape, mix).map(CHANGES.copy)))
 }

@@ -7,6 +7,8 @@ import { LIBRARIES } from './schema-libraries.ts'
 import {
   COUNT,
   cases,
+  DEPOT,
+  filledUnions,
   type Leaf,
   longUnions,
   Masked,
@@ -31,13 +33,14 @@ const RENAMING: Mix = { ...FILLING, changes: ['instance', 'upperCase', 'rename',
 /** Behind a `preprocess` that renames, only Zod shows which properties it strips. With other libraries, the write fails. */
 const PREPROCESSING: Mix = { ...FILLING, changes: [...RENAMING.changes, 'lowerCase'] }
 const BRANCHING: Mix = { ...RESHAPING, changes: ['upperCase', 'rename'] }
+const FALLING_BACK: Mix = { ...EVERYDAY, leaves: [...LEAVES, 'channel', 'kiosk'] }
 const HOSTILE: Mix = {
-  leaves: [...FILLING.leaves, 'id', 'kiosk'],
+  leaves: [...FILLING.leaves, 'id', 'kiosk', 'channel'],
   changes: ['instance', 'copy', ...RESHAPINGS, 'bReplacesA', 'hide'],
   isMessy: true,
 }
 
-const DEFAULTS: Readonly<Properties> = { count: COUNT, orEmpty: [], orNull: null }
+const DEFAULTS: Readonly<Properties> = { count: COUNT, depot: DEPOT, orEmpty: [], orNull: null }
 
 /**
  * Returns what a reader without the schema must find: each declared value as it was given, and nothing else except a
@@ -108,7 +111,8 @@ async function refusedShare(
     }
     const { version, vendor, jsonSchema } = Object(schema['~standard'])
     const standard = { version, vendor, jsonSchema, validate }
-    const stored = await storedOrRefused({ '~standard': standard }, data)
+    // Valibot's declarations are properties of the schema.
+    const stored = await storedOrRefused({ ...(vendor === 'valibot' && schema), '~standard': standard }, data)
     if (typeof stored === 'string') {
       expect(stored).not.toContain('SECRET')
       refused += 1
@@ -151,6 +155,22 @@ describe.each([
     expect(await refusedShare(build, BRANCHING, count / 10, longUnions(BRANCHING, false))).toBe(0)
     await refusedShare(build, BRANCHING, count / 10, longUnions(BRANCHING, true))
   })
+
+  // Effect shows no declarations, and ArkType has no fallbacks.
+  it.runIf(library !== 'Effect')(
+    'a union stores no secret that one side fills in, whatever the other declares',
+    async () => {
+      const share = await refusedShare(build, EVERYDAY, count, filledUnions(EVERYDAY))
+      if (library !== 'ArkType') expect(share).toBeLessThan(0.01)
+    },
+  )
+
+  it.runIf(library === 'Zod' || library === 'Valibot')(
+    'a declared fallback stores invalid values as given, and refuses less than 1 %',
+    async () => {
+      expect(await refusedShare(build, FALLING_BACK, count)).toBeLessThan(0.01)
+    },
+  )
 
   it('any schema stores nothing false, all that was declared and nothing stripped, or refuses', async () => {
     await refusedShare(build, HOSTILE, count)

@@ -355,10 +355,9 @@ describe("a schema's default", () => {
     expect((await write([typed(schema, { names, pin: 'SECRET' })])).stored).toEqual({ id: generated, names })
   })
 
-  it('is refused as the fallback for an invalid value', async () => {
+  it('does not replace an invalid value, although it is its fallback', async () => {
     const schema = v.object({ n: v.fallback(v.number(), 0) })
-    await expect(write([typed(schema, { n: '12' })])).rejects.toThrow('replaces data.n, ')
-    for (const n of [0, 12]) expect((await write([typed(schema, { n })])).stored).toEqual({ n })
+    for (const n of ['12', 0, 12]) expect((await write([typed(schema, { n })])).stored).toEqual({ n })
   })
 
   it('does not cost a given 0 or empty text its place, if the schema coerces and renames it', async () => {

@@ -265,16 +265,15 @@ describe('a renamed field', () => {
     expect(await storedOrRefused(z.object({ old }).transform(rename), { old: value })).toEqual({ old: value })
   })
 
-  it('is refused if no other value shows that the schema uses it', async () => {
+  it('is refused if neither another value nor a declaration shows that the schema uses it', async () => {
     const old = z.enum(['a', 'b']).catch('a')
     const preprocess = z.preprocess(
       (all: Properties) => ({ renamed: all['renamed'] ?? all['old'] }),
       z.object({ renamed: old }),
     )
-    for (const schema of [z.object({ old }).transform(rename), preprocess]) {
-      expect(await storedOrRefused(schema, { old: 'a' })).toEqual(ignores('data.old'))
-      expect(await storedOrRefused(schema, { old: 'b' })).toEqual({ old: 'b' })
-    }
+    expect(await storedOrRefused(preprocess, { old: 'a' })).toEqual(ignores('data.old'))
+    expect(await storedOrRefused(preprocess, { old: 'b' })).toEqual({ old: 'b' })
+    expect(await storedOrRefused(z.object({ old }).transform(rename), { old: 'a' })).toEqual({ old: 'a' })
   })
 
   it('keeps its name if it is an object that gains a generated default', async () => {
@@ -466,7 +465,7 @@ describe('the number of runs of a schema', () => {
     const schema = z.array(z.union([card, z.object({ kind: z.literal('cash') })]))
     expect(await storedOrRefused(schema, payments)).toEqual(ignores('data[…].pin'))
 
-    const texts = z.array(z.string().trim().catch(''))
+    const texts = z.array(z.unknown().transform((one) => (typeof one === 'string' && one ? one.trim() : '')))
     expect(await storedOrRefused(texts, list((n) => (n === 77 ? 1 : ' a'))(300))).toEqual(ignores('data[…]'))
   })
 

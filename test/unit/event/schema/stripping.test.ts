@@ -257,7 +257,7 @@ describe('a fallback to no value', () => {
     channel: Schema.optionalKey(Schema.Literal('web')).pipe(Schema.catchDecoding(() => Effect.succeedNone)),
   })
 
-  const SCHEMAS: [string, StandardSchema][] = [
+  const DECLARING: [string, StandardSchema][] = [
     ['Zod', zod],
     ['Zod in a plain union', z.union([z.string(), zod])],
     ['Zod behind a copy', z.preprocess(copy, zod)],
@@ -271,10 +271,14 @@ describe('a fallback to no value', () => {
         .or(z.null()),
     ],
     ['Valibot', valibot],
+  ]
+  const UNDECLARING: [string, StandardSchema][] = [
     ['ArkType', type({ '+': 'delete', kind: "'order'", 'channel?': arkChannel })],
     ['Effect', effect(omitted)],
     ['Effect in a union', effect(Schema.Union([Schema.Struct({ kind: Schema.Literal('refund') }), omitted]))],
   ]
+
+  const SCHEMAS = [...DECLARING, ...UNDECLARING]
 
   it.each(SCHEMAS)('stores `null` as given, which a key does not compare, with %s', async (_, schema) => {
     const control = await storedEvent(schema, { kind: 'order' })
@@ -282,8 +286,16 @@ describe('a fallback to no value', () => {
     expect(stored).toEqual({ ...control, data: { kind: 'order', channel: null } })
   })
 
-  it.each(SCHEMAS)('is refused for an invalid value, like any other fallback, with %s', async (_, schema) => {
+  it.each(DECLARING)('stores an invalid value as given, with %s', async (_, schema) => {
+    const given = { kind: 'order', channel: 'kiosk' }
+    expect(await storedOrRefused(schema, { ...given, pin: 'SECRET' })).toEqual(given)
+  })
+
+  it.each(UNDECLARING)('is refused for an invalid value, because %s does not show it', async (_, schema) => {
     expect(await storedOrRefused(schema, { kind: 'order', channel: 'kiosk' })).toEqual(ignores('data.channel'))
+  })
+
+  it.each(SCHEMAS)('stores a valid value or none, and no extra property, with %s', async (_, schema) => {
     for (const clean of [{ kind: 'order', channel: 'web' }, { kind: 'order' }])
       for (const extra of [{}, { pin: 'SECRET' }])
         expect(await storedOrRefused(schema, { ...clean, ...extra })).toEqual(clean)
@@ -301,7 +313,7 @@ describe('a fallback to no value', () => {
     ['`unknown` with a rule', z.unknown().refine(isWeb).optional().catch(undefined)],
   ])('is not taken for an omitted `unknown` field if its type is %s', async (_, channel) => {
     const schema = z.object({ channel }).transform(defined)
-    expect(await storedOrRefused(schema, { channel: 'kiosk' })).toEqual(ignores('data.channel'))
+    expect(await storedOrRefused(schema, { channel: 'kiosk' })).toEqual({ channel: 'kiosk' })
   })
 
   const iban = z.object({ iban: z.string() })

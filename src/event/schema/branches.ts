@@ -1,0 +1,114 @@
+import { isObject } from '../../base/members.ts'
+import type { Description } from './description.ts'
+import type { Place } from './places.ts'
+
+/** The descriptions that all apply to a value, once one side of each union is chosen. Empty if nothing describes it. */
+export type Branch = readonly Description[]
+/** `branches` are those that the value at a place can take. */
+type Choice = { readonly branches: readonly Branch[]; readonly isPreprocessed: boolean }
+
+const UNDESCRIBED: readonly Branch[] = [[]]
+/** An intersection of unions can have exponentially many branches. */
+const MAX_BRANCHES = 10_000
+
+const expanded = new WeakMap<Description, readonly Branch[]>()
+/** A place belongs to one write, and so to one schema. */
+const chosen = new WeakMap<Place, Choice>()
+
+/** Returns what the input's description says about a place: one entry for each branch that its owner can take. */
+export function declarationsAt(input: Description, place: Place): Branch[] {
+  const owners = place.parent ? choiceAt(input, place.parent).branches : UNDESCRIBED
+  return owners.map((owner) => membersAt(input, owner, place).flatMap((member) => partsOf(input, member)))
+}
+
+/** Whether an object around a place is changed before it is checked. */
+export const isBehindPreprocess = (input: Description, { parent }: Place): boolean =>
+  parent !== undefined && choiceAt(input, parent).isPreprocessed
+
+/** Returns all that any branch says about a place, under any spelling of its names. */
+export function descriptionsLike(root: Description, { parent, name }: Place): Description[] {
+  if (parent === undefined) return partsOf(root, root)
+  const letters = lettersOf(name)
+  const membersOf = ({ items, properties = {} }: Description): Description[] => {
+    if (Array.isArray(parent.value)) return isObject(items) ? [items] : []
+    return Object.entries(properties).flatMap(([other, member]) => (lettersOf(other) === letters ? member : []))
+  }
+  const members = new Set(descriptionsLike(root, parent).flatMap(membersOf))
+  return [...members].flatMap((member) => partsOf(root, member))
+}
+
+const lettersOf = (name: string): string => name.replace(/[^\p{L}\d]/gu, '').toLowerCase()
+const partsOf = (root: Description, description: Description): Description[] => branchesOf(root, description).flat()
+
+function choiceAt(input: Description, place: Place): Choice {
+  const choice = chosen.get(place) ?? choose(input, place)
+  chosen.set(place, choice)
+  return choice
+}
+
+function choose(input: Description, place: Place): Choice {
+  const owners = place.parent ? choiceAt(input, place.parent).branches : UNDESCRIBED
+  const inOwner = (owner: Branch): readonly Branch[] =>
+    combine(membersAt(input, owner, place).map((member) => branchesOf(input, member)))
+  const all = limited([...new Set(owners.flatMap(inOwner))])
+
+  const isMoved = isBehindPreprocess(input, place)
+  const fitting = isMoved ? all : all.filter((branch) => mayTake(branch, place.value))
+  const branches = fitting.length > 0 ? fitting : all
+  return { branches, isPreprocessed: isMoved || branches.some((parts) => parts.some((one) => one.isPreprocessed)) }
+}
+
+function membersAt(root: Description, owner: Branch, { parent, name }: Place): Description[] {
+  if (parent === undefined) return [root]
+  return owner.flatMap(({ prefixItems, items, properties = {}, additionalProperties }) => {
+    const property = Object.hasOwn(properties, name) ? properties[name] : additionalProperties
+    const member = Array.isArray(parent.value) ? (prefixItems?.[Number(name)] ?? items) : property
+    return isObject(member) ? [member] : []
+  })
+}
+
+function branchesOf(root: Description, description: Description): readonly Branch[] {
+  const found = expanded.get(description)
+  if (found) return found
+  // This ends the recursion if a union refers to itself.
+  expanded.set(description, UNDESCRIBED)
+
+  const { anyOf, oneOf, allOf = [], $ref } = description
+  const referenced = $ref === '#' ? root : root.$defs?.[$ref?.replace('#/$defs/', '') ?? '']
+  const unions = [anyOf, oneOf, referenced && [referenced], ...allOf.map((part) => [part])]
+  const sides = unions.flatMap((union) =>
+    union ? [union.filter(isObject).flatMap((one) => branchesOf(root, one))] : [],
+  )
+  const branches = combine([[[description]], ...sides])
+  expanded.set(description, branches)
+  return branches
+}
+
+/** Returns each way to take one branch from each list. */
+function combine([first = UNDESCRIBED, ...others]: (readonly Branch[])[]): readonly Branch[] {
+  return others.reduce((all, next) => limited(all.flatMap((one) => next.map((other) => [...one, ...other]))), first)
+}
+
+const limited = (branches: readonly Branch[]): readonly Branch[] =>
+  branches.length === 0 || branches.length > MAX_BRANCHES ? UNDESCRIBED : branches
+
+/** False only if the branch surely rejects this object or list: by its type, a missing property or a discriminator. */
+function mayTake(branch: Branch, value: unknown): boolean {
+  if (branch.some(isLenient)) return true
+  return branch.every((description) => {
+    const { type, properties = {}, required = [] } = description
+    if (type !== undefined && ![type].flat().includes(Array.isArray(value) ? 'array' : 'object')) return false
+    if (choicesOf(description)?.some(isObject) === false) return false
+
+    return required.every((name) => {
+      const field = properties[name]
+      if (field === undefined || isLenient(field)) return true
+      const given: unknown = Object(value)[name]
+      return choicesOf(field)?.includes(given) ?? (given !== undefined || field.type === undefined)
+    })
+  })
+}
+
+const isLenient = ({ getFallback, isPreprocessed }: Description): boolean => Boolean(getFallback ?? isPreprocessed)
+const choicesOf = (description: Description): readonly unknown[] | undefined =>
+  'const' in description ? [description.const] : description.enum

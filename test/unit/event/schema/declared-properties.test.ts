@@ -1,0 +1,163 @@
+import { randomUUID } from 'node:crypto'
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import type { StandardSchema } from '../../../../src/event/define-event.ts'
+import { storedOrRefused } from '../../../support/setups/stored-event.ts'
+
+type Properties = Record<string, unknown>
+
+const ignores = (path: string) => expect.stringContaining(`its schema ignores or replaces ${path}, which`)
+const fill = (all: Properties): Properties => ({ ...all, token: all['token'] || 'SECRET' })
+
+describe('a secret that a transform fills in', () => {
+  const filling = z.object({ kind: z.literal('a'), token: z.string().optional() }).transform(fill)
+  const other = z.object({ kind: z.literal('b'), token: z.string().default('none') })
+  const loose = z.looseObject({ kind: z.literal('a') }).transform(fill)
+  const refined = (kind: string) => z.string().refine((given) => given === kind)
+  const valibotFilling = v.pipe(
+    v.object({ kind: v.literal('a'), token: v.optional(v.string()) }),
+    v.transform((all) => fill(all)),
+  )
+
+  it.each<[string, StandardSchema]>([
+    ['Zod', z.union([filling, other])],
+    ['Zod, in the other order', z.union([other, filling])],
+    ['a discriminated union', z.discriminatedUnion('kind', [filling, other])],
+    ['a loose object', z.union([loose, other])],
+    ['a fallback instead', z.union([filling, other.extend({ token: z.string().catch('none') })])],
+    ['a `preprocess` around it', z.preprocess((all) => structuredClone(all), z.union([filling, other]))],
+    [
+      'branches that only a refinement tells apart',
+      z.union([filling.in.extend({ kind: refined('a') }).transform(fill), other.extend({ kind: refined('b') })]),
+    ],
+    ['Valibot', v.union([valibotFilling, v.object({ kind: v.literal('b'), token: v.optional(v.string(), 'none') })])],
+    ['ArkType', type({ kind: "'a'", 'token?': 'string' }).pipe(fill).or({ kind: "'b'", token: "string = 'none'" })],
+  ])("is not stored, but another branch's default is, with %s", async (_, schema) => {
+    expect(await storedOrRefused(schema, { kind: 'a' })).toEqual({ kind: 'a' })
+    expect(await storedOrRefused(schema, { kind: 'a', token: 'given' })).toEqual({ kind: 'a', token: 'given' })
+    expect(await storedOrRefused(schema, { kind: 'b' })).toEqual({ kind: 'b', token: 'none' })
+  })
+
+  const holder = (token: z.ZodType) => z.object({ token }).transform(fill)
+  const optional = holder(z.string().optional())
+  const tree: z.ZodType = z.lazy(() => z.object({ leaf: optional.optional(), inner: tree.optional() }))
+
+  it.each<[string, z.ZodType, unknown]>([
+    ['a default of `null`', holder(z.string().nullable().default(null)), {}],
+    ['an empty default', holder(z.string().default('')), {}],
+    ['a fallback for invalid values', holder(z.string().optional().catch('none')), {}],
+    ['a default that is only documented', holder(z.string().optional().meta({ default: 'none' })), {}],
+    ['a default in a later step', optional.pipe(z.object({ token: z.string().default('none') })), {}],
+    ['a record around it', z.record(z.string(), optional), { ada: {} }],
+    ['a tuple around it', z.tuple([z.string(), optional]), ['a', {}]],
+    ['an intersection around it', z.intersection(optional, z.object({ id: z.number() })), { id: 1 }],
+    ['a recursive schema around it', tree, { inner: { inner: { leaf: {} } } }],
+  ])('is not stored, with %s', async (_, schema, given) => {
+    expect(await storedOrRefused(schema, given)).toEqual(given)
+  })
+
+  it('is told from a default that depends on the request', async () => {
+    let tenant = ''
+    const schema = z.union([z.object({ tenant: z.string().default(() => tenant) }), z.object({})])
+    for (tenant of ['', 'acme', 'zenith']) expect(await storedOrRefused(schema, {})).toEqual({ tenant })
+  })
+})
+
+describe('an invalid value with a declared fallback', () => {
+  const channel = z.enum(['web', 'unknown']).catch('unknown')
+  const order = z.object({ channel })
+  const valibotChannel = v.fallback(v.picklist(['web', 'unknown']), 'unknown')
+  const valibotOrder = v.object({ kind: v.literal('a'), channel: valibotChannel })
+  const kiosk = { channel: 'kiosk' }
+  const tagged = order.extend({ kind: z.literal('a') })
+
+  it.each<[string, StandardSchema, Properties]>([
+    ['a choice', order, kiosk],
+    ['a choice that may be `null`', z.object({ channel: channel.nullable() }), kiosk],
+    [
+      'a computed fallback',
+      z.object({ channel: z.literal('web').catch(({ issues }) => issues.length as never) }),
+      kiosk,
+    ],
+    ['a named definition', z.object({ channel: channel.meta({ id: 'channel' }).optional() }), kiosk],
+    ['`null` for a list', z.object({ tags: z.array(z.string()).catch([]) }), { tags: null }],
+    ['a list with an invalid item', z.object({ tags: z.array(z.enum(['a'])).catch([]) }), { tags: ['a', 'new'] }],
+    ['an object', z.object({ size: z.object({ n: z.number() }).catch({ n: 0 }) }), { size: { n: 'large' } }],
+    ['the items of a list', z.object({ all: z.array(channel) }), { all: ['web', 'kiosk', 7, null] }],
+    ['a record', z.object({ all: z.record(z.string(), order) }), { all: { ada: kiosk } }],
+    ['a renamed field', order.transform((all) => ({ via: all.channel })), kiosk],
+    ['one branch of a union', z.union([z.object({ kind: z.literal('b') }), tagged]), { kind: 'a', ...kiosk }],
+    ['a union with a branch for all else', z.union([tagged, z.object({ kind: z.string() })]), { kind: 'a', ...kiosk }],
+    ['Valibot', v.variant('kind', [v.object({ kind: v.literal('b') }), valibotOrder]), { kind: 'a', ...kiosk }],
+    ['a list of Valibot', v.object({ tags: v.optional(v.fallback(v.array(v.string()), [])) }), { tags: null }],
+  ])('is stored as given, without an extra property, for %s', async (_, schema, given) => {
+    expect(await storedOrRefused(schema, given)).toEqual(given)
+    expect(await storedOrRefused(schema, { ...given, pin: 'SECRET' })).toEqual(given)
+  })
+
+  it.each<[string, StandardSchema, unknown]>([
+    ['in an object that is given for a choice', order, { channel: { pin: 'SECRET' } }],
+    ['in a list that falls back', z.array(z.object({ n: z.number() })).catch([]), [{ n: 'x', pin: 'SECRET' }]],
+    ['that Zod accepts no value for', z.object({ pin: z.never().optional().catch(undefined) }), { pin: 'SECRET' }],
+    ['that Valibot accepts no value for', v.object({ pin: v.fallback(v.undefined(), undefined) }), { pin: 'SECRET' }],
+    [
+      'that only a branch with a fallback declares',
+      z.union([
+        z.object({ id: z.string().min(9), pin: z.string().catch('') }),
+        z.object({ id: z.string() }).transform((all) => ({ ...all, pin: '***' })),
+      ]),
+      { id: 'a', pin: 'SECRET' },
+    ],
+  ])('does not excuse a property %s', async (_, schema, given) => {
+    expect(JSON.stringify(await storedOrRefused(schema, given))).not.toContain('SECRET')
+  })
+})
+
+describe('a refusal inside a list', () => {
+  const choice = z.unknown().transform((value) => (value === 'web' ? value : 'unknown'))
+
+  it.each<[string, z.ZodType, unknown]>([
+    ['channels[…]', z.array(choice), ['kiosk']],
+    ['channel_2', choice, 'kiosk'],
+    ['channels[…]', z.record(z.string(), choice), { cus_4711: 'kiosk' }],
+  ])('names the field %s, and no name that may be customer data', async (shown, field, value) => {
+    const name = shown.replace('[…]', '')
+    const schema = z.object({ lines: z.array(z.object({ [name]: field })) })
+    expect(await storedOrRefused(schema, { lines: [{ [name]: value }] })).toEqual(ignores(`data[…][…].${shown}`))
+  })
+})
+
+describe("a user's check", () => {
+  type LookUp = (all: unknown) => boolean
+  const zod = (depot: z.ZodType) => (lookUp: LookUp) => z.object({ depot }).refine(lookUp)
+  const main = z.string().default('main')
+
+  it.each<[string, (lookUp: LookUp) => StandardSchema, unknown]>([
+    ['a text', zod(main), 'main'],
+    ['a number', zod(z.number().default(3)), 3],
+    ['`null`', zod(z.string().nullable().default(null)), null],
+    ['an object with defaults', zod(z.object({ name: main }).prefault({})), { name: 'main' }],
+    ['a generated id', zod(z.string().default(randomUUID)), expect.stringMatching(/^[\da-f-]{36}$/)],
+    ['a transform after it', (lookUp) => zod(main)(lookUp).transform((all) => ({ ...all })), 'main'],
+    ['a union', (lookUp) => z.union([zod(main)(lookUp), z.object({ depot: z.string().optional() })]), 'main'],
+    [
+      'Valibot',
+      (lookUp) =>
+        v.pipe(
+          v.object({ depot: v.optional(v.string(), 'main') }),
+          v.check((all) => lookUp(all)),
+        ),
+      'main',
+    ],
+    ['ArkType', (lookUp) => type({ depot: "string = 'main'" }).pipe((all) => lookUp(all) && all), 'main'],
+  ])('gets no invented value for a declared default, with %s', async (_, schemaWith, depot) => {
+    const seen: unknown[] = []
+    const schema = schemaWith((all) => seen.push(structuredClone(all)) > 0)
+
+    expect(await storedOrRefused(schema, {})).toEqual({ depot })
+    expect(seen).toEqual(seen.map(() => ({ depot })))
+    expect(seen.length).toBeLessThanOrEqual(4)
+  })
+})
