@@ -26,7 +26,8 @@ type Findings = { readonly concerns: readonly InternalConcern[]; readonly notes:
 type RolledBack = { readonly name: string; readonly own: readonly HandlerHistory[] }
 
 const REPAIR = 'Follow "Roll back" in docs/guides/changes.md'
-const IF_REMOVED = 'If it is gone for good, follow "Remove a handler" there'
+const IF_REMOVED =
+  'If it is gone for good, follow "Remove a handler" there, or "Rename a handler" if another name does its work'
 
 /** Sends no request unless a handler was rolled back. */
 export async function readRollbacks(

@@ -98,7 +98,7 @@ describe('handlers that have replaced another', () => {
     deploy(shop, NEW)
     await shop.run(HOUR)
 
-    const result = await verify(shop.system, { ...CHECK, repair: ANN, force: true })
+    const result = await verify(shop.system, { ...CHECK, repair: ANN, force: true, also: ['c/totals', 'c/search'] })
     await shop.run(HOUR)
     expect(await verify(shop.system, CHECK)).toMatchObject({ ok: true, skipped: {} })
     return { ...result, runs: shop.done.filter((run) => run.endsWith(' skipped')).toSorted() }

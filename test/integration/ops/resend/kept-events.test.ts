@@ -124,7 +124,7 @@ describe('after `pay` was renamed to `charge`', () => {
     expect(result).toMatchObject({ replayed: 0, leftBecause: { overtaken: 2 } })
   })
 
-  it('`verify --repair` keeps a retry that the other name has finished, and `--force` sends it', async () => {
+  it('`verify --repair` keeps a retry that the other name has finished, and only `--also` sends it', async () => {
     const shop = await openShop({ handler: { maxAttempts: 5 } })
     shop.failOnly('pay 1')
     await shop.order([1])
@@ -140,7 +140,8 @@ describe('after `pay` was renamed to `charge`', () => {
 
     const kept = await typeAndRun(shop, `${REPAIR} --yes`)
     expect(kept).toMatchObject({ code: 1, done: [], words: expect.stringMatching(/accept the loss.*add --force/) })
-    expect(await typeAndRun(shop, `${REPAIR} --force --yes`)).toMatchObject({ code: 0, done: ['pay 1'] })
+    expect(await typeAndRun(shop, `${REPAIR} --force --yes`)).toMatchObject({ code: 1, done: [] })
+    expect(await typeAndRun(shop, `${REPAIR} --force --also c/pay --yes`)).toMatchObject({ code: 0, done: ['pay 1'] })
   })
 })
 

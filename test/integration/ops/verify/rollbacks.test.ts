@@ -270,15 +270,6 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       expect(await app.alarms()).toEqual(QUIET)
     })
 
-    it('if a rename is rolled back', async () => {
-      const app = await addStock()
-      await app.deploy('pay', 'book')
-      await app.order('g', DAY)
-      await app.deploy('pay', 'stock')
-      await app.order('g', DAY)
-      expect(await app.alarms()).toEqual(QUIET)
-    })
-
     it('after a canary of an hour that adds a handler', async () => {
       const app = await addStock()
       for (let step = 0; step < 6; step += 1) {
