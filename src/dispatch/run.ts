@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.ts'
 import { createPool } from '../base/pool.ts'
+import type { Stop } from '../base/stop-reason.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { ParsedRow, PendingRow, RowImage } from '../table/read-row.ts'
 import type { RowStore } from '../table/row-store.ts'
@@ -27,9 +28,15 @@ export type DeliveryResult =
   | { readonly status: 'accepted' }
   /**
    * The destination rejected the event permanently. If `reason` may contain customer data, `logged` is the text to log
-   * instead. A worker sets `holds` if the group's later rows must wait for the dead letter.
+   * instead. A worker sets `holds` if the group's later rows must wait for the dead letter, and `stop` if it is one.
    */
-  | { readonly status: 'refused'; readonly reason: string; readonly logged?: string; readonly holds?: boolean }
+  | {
+      readonly status: 'refused'
+      readonly reason: string
+      readonly logged?: string
+      readonly holds?: boolean
+      readonly stop?: Stop
+    }
   | { readonly status: 'failed' | 'unsent' }
 
 /**

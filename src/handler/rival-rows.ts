@@ -39,13 +39,17 @@ type Reader = {
 
 /** Returns those of the rows that belong to the event, each with its origin. */
 export function rivalRows(read: readonly (LedgerRow | undefined)[], reader: Reader): readonly RivalRow[] {
-  const { event, now } = reader
+  const rows = rowsOfEvent(read, reader.event, reader.now)
+  return rows.map((row) => ({ ...row, origin: originOf(row, rows, reader) }))
+}
+
+/** Leaves out the rows that have expired, or belong to another event with the same id. */
+export function rowsOfEvent(read: readonly (LedgerRow | undefined)[], event: Event, now: number): readonly LedgerRow[] {
   const { source } = eventNamesOf(event)
-  const rows = read
+  return read
     .filter((row) => row !== undefined)
     .filter((row) => !isExpired(row, now) && row.round >= (event.life ?? row.round))
     .filter((row) => (row.event?.source ?? source) === source)
-  return rows.map((row) => ({ ...row, origin: originOf(row, rows, reader) }))
 }
 
 function originOf(row: LedgerRow, all: readonly LedgerRow[], reader: Reader): RivalRow['origin'] {

@@ -11,6 +11,7 @@ import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { type Unchecked, undefinedIfEmpty, type WithUnchecked } from '../../ops/unchecked.ts'
 import { consumerOf } from '../../ops/wiring/consumer-of.ts'
+import { appliesTo } from '../../ops/wiring/heirs.ts'
 import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
 import { resolveDevName } from '../dev-names.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
@@ -88,9 +89,7 @@ export function resumeCommand(io: Io): Command {
       const report = await resume(system, { name, dryRun: !options.yes })
 
       const wasPaused = report.ended.length > 0
-      const others = report.pauses.filter(
-        (one) => !wasPaused || selectsHandler(one.name, name) || selectsHandler(name, one.name),
-      )
+      const others = report.pauses.filter((one) => !wasPaused || appliesTo(one, name) || selectsHandler(name, one.name))
 
       const ended = options.yes
         ? `The pause of ${name} has ended. Its events usually run within ${io.env[DEV_VARIABLE] ? 'seconds' : '5 minutes'}. If the handler asked for a longer wait, that event and its group wait longer.`

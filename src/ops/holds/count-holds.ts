@@ -5,8 +5,9 @@ import { nextTry } from '../../ledger/format/state.ts'
 import type { OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readHold } from '../../ledger/store/dynamo-reads.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { type CheckedSystem, selectsHandler } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
+import { appliesTo } from '../wiring/heirs.ts'
 import { checkedLedgers, type Recipients } from '../wiring/recipients.ts'
 import { type HeldLetter, holdsIn, isInHold } from './list-holds.ts'
 
@@ -62,7 +63,7 @@ export async function countHolds(counting: Counting): Promise<HoldCount> {
 function wasActive({ recipients }: Counting, { ledger, name, entry }: HeldLetter, since: number): boolean {
   const users = recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
   const pauses = users.flatMap(({ pauseEnds }) => pauseEnds)
-  const wasPaused = pauses.some((pause) => pause.end > since && selectsHandler(pause.name, name))
+  const wasPaused = pauses.some((pause) => pause.end > since && appliesTo(pause, name))
   return wasPaused || (entry.redrivenAt ?? nextTry(entry.row) ?? 0) > since
 }
 

@@ -11,6 +11,7 @@ import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, type Unchecked, undefinedIfEmpty } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
+import { withHeirs } from '../wiring/heirs.ts'
 import { findPauseLedgers, type KnownNames } from './find-pause-ledgers.ts'
 import { warnBeforePause } from './in-flight.ts'
 
@@ -132,7 +133,8 @@ export async function readPauses(system: CheckedSystem, unchecked: Unchecked): P
 }
 
 async function pausesIn(system: CheckedSystem, ledger: LedgerTable): Promise<readonly PauseState[]> {
-  return Promise.all((await listPauses(ledger)).map((one) => withDeadline(system, ledger, one)))
+  const pauses = await withHeirs(ledger, await listPauses(ledger))
+  return Promise.all(pauses.map((one) => withDeadline(system, ledger, one)))
 }
 
 function checkTarget(owner: string, system: OutboxSystem, { name }: ResumeOptions): CheckedSystem {

@@ -6,8 +6,9 @@ import type { FoundEvent } from '../find/find-event.ts'
 import type { PausableHold } from '../holds/release-advice.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
-import { type CheckedSystem, selectsHandler } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { appliesTo } from '../wiring/heirs.ts'
 import { type PauseState, readPauses } from './pause.ts'
 
 /*
@@ -22,7 +23,7 @@ import { type PauseState, readPauses } from './pause.ts'
  */
 
 const pauseOf = (handler: string, pauses: readonly PauseState[]): string | undefined =>
-  pauses.find(({ name }) => selectsHandler(name, handler))?.name
+  pauses.find((pause) => appliesTo(pause, handler))?.name
 
 /** Rule 1. */
 export function waitsForPause({ redriven, handler }: DeadItem, pauses: readonly PauseState[]): boolean {
@@ -118,6 +119,6 @@ export async function pauseWarnings(
   events = 'Redriven events',
 ): Promise<readonly string[]> {
   return (await readPausesIfPossible(system))
-    .filter(({ name }) => handlers.some((handler) => selectsHandler(name, handler)))
+    .filter((pause) => handlers.some((handler) => appliesTo(pause, handler)))
     .map(({ name }) => `${name} is paused. ${events} wait until the pause ends.`)
 }

@@ -6,7 +6,7 @@ import type { PauseState } from '../pause/pause.ts'
 import { isParkedForPause, PAUSED_REASON, waitsForPause, withPausedHeads, withPauses } from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
-import { readStoredLetters } from '../stored-messages/stored-letters.ts'
+import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { type Unchecked, undefinedIfEmpty } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
@@ -93,6 +93,7 @@ export async function readFailures(
     readonly waitingOf: GetWaitingEvents
     readonly lastLetterAt: number
     readonly items: readonly DeadItem[]
+    readonly letters: readonly DeadLetter[]
   }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
@@ -129,6 +130,7 @@ export async function readFailures(
     ),
     lastLetterAt: resting.reduce((last, { since }) => Math.max(last, since), 0),
     items,
+    letters,
     holds,
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),

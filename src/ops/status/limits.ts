@@ -5,7 +5,8 @@ import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
 import { MAX_RETENTION_FRACTION } from '../../message/retention.ts'
 import type { Backlog } from '../format-limits.ts'
 import type { Notice } from '../notice.ts'
-import { type CheckedSystem, selectsHandler } from '../system.ts'
+import type { CheckedSystem } from '../system.ts'
+import { appliesTo } from '../wiring/heirs.ts'
 import { type BacklogContext, findLimitBacklogs, type LimitBacklog, sharesTurns } from './limit-backlogs.ts'
 import { readStarvedSince } from './missed-turns.ts'
 import type { OpenEvent } from './open-events.ts'
@@ -102,7 +103,7 @@ async function readLimitStatus(
   if (backlog === 0) return { name, limit, backlog, ...omitUndefined({ faster }) }
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
-  const isPaused = facts.pauses.some((pause) => selectsHandler(pause.name, name))
+  const isPaused = facts.pauses.some((pause) => appliesTo(pause, name))
   const stopped = whyStopped({ isPaused, isLate: Boolean(waits?.late || starvedSince) })
 
   const sharing = backlogs.filter((other) => sharesTurns(limitBacklog, other))

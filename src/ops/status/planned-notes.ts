@@ -4,7 +4,8 @@ import { commandLine } from '../command-line.ts'
 import { formatDuration, formatTime } from '../format.ts'
 import { rateText } from '../format-limits.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
-import { consumerPart, selectsHandler } from '../system.ts'
+import { consumerPart } from '../system.ts'
+import { appliesTo } from '../wiring/heirs.ts'
 import { READ_LOG } from './function-logs.ts'
 import { joinWaits, limitBacklogOf } from './limit-backlogs.ts'
 import type { LimitStatus } from './limits.ts'
@@ -31,7 +32,7 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
 } {
   const concerns: InternalConcern[] = []
   const notes: Notice[] = []
-  const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => selectsHandler(pause.name, name))
+  const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => appliesTo(pause, name))
   const sharesQueueWithPause = ({ name }: PlannedWaits): boolean =>
     pauses.some((pause) => consumerPart(pause.name) === consumerPart(name))
 

@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../base/members.ts'
+import type { Stop } from '../../base/stop-reason.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { OpenState } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
@@ -53,10 +54,15 @@ export type DeadItem = PartialEventNames & {
    * @hidden
    */
   readonly notAcceptedBy?: readonly string[]
+  /**
+   * Set if the handler has not run, because other names have begun the event. Read it with `stopOf`.
+   * @hidden
+   */
+  readonly stop?: Stop
 }
 
 export function rowItem(row: RowSummary): DeadItem {
-  const { id, failure = 'no reason stored', created = 0, type, group } = row
+  const { id, failure = 'no reason stored', created = 0, type, group, stop } = row
   const handler = row.origin === undefined ? 'relay' : 'worker'
   return {
     where: 'row',
@@ -64,7 +70,7 @@ export function rowItem(row: RowSummary): DeadItem {
     handler,
     reason: failure,
     since: created,
-    ...omitUndefined({ type, group }),
+    ...omitUndefined({ type, group, stop }),
     ...rowNames(row),
   }
 }
