@@ -37,7 +37,7 @@ it.each([
   ['a reserved concurrency of 2', () => ({ reservedConcurrency: 2 })],
   [
     'an immutable IAM role',
-    (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }) }),
+    (stack: Stack) => ({ role: Role.fromRoleName(stack, 'Role', 'relay', { mutable: false }), verify: false }),
   ],
 ])("TransactionalOutbox omits the relay's internal SQS queues when given %s", (_, props) => {
   expect(outboxWith(props)).toMatchObject({

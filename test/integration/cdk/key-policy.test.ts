@@ -58,7 +58,7 @@ describe.each(Object.entries(KEYS))('with %s and a role whose ARN is a token,', 
 it("an immutable role gets no policy, and the key's policy names it", () => {
   const stack = createStack()
   const [role, encryptionKey] = [importRole(stack, false), new Key(stack, 'Key')]
-  const outbox = new TransactionalOutbox(stack, 'Outbox', { role, encryptionKey, hints: true })
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { role, encryptionKey, hints: true, verify: false })
   outbox.addConsumer('Parcels', { handler: someFunction(stack, 'Handler', { role }) })
 
   expect(dependenciesOfMappings(stack)).toEqual(Array(4).fill(undefined))
