@@ -3,11 +3,12 @@ import { PassThrough } from 'node:stream'
 import { runInNewContext } from 'node:vm'
 import { InternalServerError } from '@aws-sdk/client-dynamodb'
 import middy from '@middy/core'
-import { afterEach, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { instrumentConsumer } from '../../../functions/middleware.ts'
 import { OutboxError } from '../../../src/base/errors.ts'
 import { consoleLogger } from '../../../src/base/telemetry.ts'
 import { createConsumer, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import type { Event } from '../../../src/event/event.ts'
 import { listenToOutput } from '../../support/output.ts'
 import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
 
@@ -123,6 +124,77 @@ it.each([
     expect(line.response).toMatchObject({ status: 402, data: response.data })
     expect(JSON.stringify(line)).not.toContain('SECRET')
   }
+})
+
+/** Logs through `ctx.logger` of a consumer, with the default logger or with that of `instrumentConsumer`. */
+async function loggedInHandler(isInstrumented: boolean, fieldsOf: (event: Event) => object, headers = {}) {
+  const lines = listenToOutput()
+  const info = vi.spyOn(console, 'info').mockReturnValue()
+  const handlers = [on('order.placed', 'ship', (event, { logger }) => logger.info('failed', fieldsOf(event)))]
+  const kit = createConsumerKit({ handlers })
+  const { logger: _, ...options } = kit.options
+  await kit.send({ n: 1, headers })
+  const consumer = createConsumer(options)
+  await kit.invoke(10, isInstrumented ? (middy(consumer).use(instrumentConsumer()) as never) : consumer)
+
+  const all = [...lines(), ...info.mock.calls.map(([line]) => JSON.parse(line))]
+  const line = all.find(({ handler }) => handler !== undefined)
+  expect(line).toHaveProperty('eventId')
+  return line
+}
+
+describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) => {
+  const secrets = { Authorization: 'Bearer SECRET', 'X-Api-Key': 'SECRET', 'Ocp-Apim-Subscription-Key': 'SECRET' }
+  const headers = { ...secrets, 'X-Trace': 'SHOWN' }
+  const data = '{"client_secret":"SECRET","n":1}'
+  const params = { key: 'SECRET' }
+  const settings = { url, method: 'post', headers, params, data, auth: { username: 'me', password: 'SECRET' } }
+  const response = { status: 402, headers: { 'set-cookie': ['SECRET'] }, config: settings }
+  const error = failure({ config: settings, response })
+  const rawHeaders = Object.entries(headers).flat()
+
+  it.each<[string, object]>([
+    ['a spread error of axios', { ...error }],
+    ['the result of its toJSON', { name: 'AxiosError', config: { ...settings, headers: { toJSON: () => headers } } }],
+    ['its config', settings],
+    ['its response', response],
+    ['a form', { url, headers, data: 'client_secret=SECRET&grant_type=password' }],
+    ['the defaults of a client', { baseURL: url, headers: { common: headers } }],
+    ['the options of node:http', { hostname: 'pay.example', path: '/?token=SECRET', auth: 'me:SECRET', headers }],
+    ['a request of node:http', { method: 'GET', path: '/SHOWN', _header: 'GET / HTTP/1.1\r\nCookie: SECRET\r\n' }],
+    ['a request of got', Object.assign(new PassThrough(), { requestUrl: url, options: settings, id: 'SHOWN' })],
+    ['a request of undici', { method: 'GET', headers: rawHeaders }],
+    ['a request of the AWS SDK', { method: 'POST', headers: { ...headers, 'x-amz-security-token': 'SECRET' } }],
+    ['bare headers', { headers }],
+    ['bare headers in lower case', { headers: { authorization: 'SECRET', apikey: 'SECRET', accept: 'SHOWN' } }],
+    ['headers as pairs', { headers: Object.entries(headers) }],
+    ['raw headers', { rawHeaders }],
+    ['headers without an owner', headers],
+  ])('hides the credentials of %s, at any depth, and keeps the rest', async (_, value) => {
+    for (const fields of [value, { value }, { calls: [{ value }] }]) {
+      const line = JSON.stringify(await loggedInHandler(isInstrumented, () => fields))
+      expect(line).toContain('SHOWN')
+      expect(line).not.toContain('SECRET')
+      vi.restoreAllMocks()
+    }
+  })
+
+  it("keeps an event's own headers, although their names look like credentials", async () => {
+    const own = { tenant: 't-1', pagetoken: 'p-2', sessionid: 's-3' }
+    const fieldsOf = (event: Event) => ({ event, headers: event.headers, failed: { ...event, status: 500 } })
+    const line = await loggedInHandler(isInstrumented, fieldsOf, own)
+    expect(line).toMatchObject({ event: { headers: own }, headers: own, failed: { headers: own } })
+  })
+
+  it('keeps your own data whole, although it has headers or an authorization', async () => {
+    const rows = Array.from({ length: 2000 }, (_, n) => n)
+    const fields = {
+      csv: { status: 'imported', headers: ['password', 'name'], rows, nextToken: 'page-2' },
+      payment: { authorization: 'A12345', method: 'card', nextToken: 'page-2' },
+      headers: { 'Idempotency-Key': 'k-1', 'Retry-After': '5', 'X-Author': 'Ann' },
+    }
+    expect(await loggedInHandler(isInstrumented, () => fields)).toMatchObject(fields)
+  })
 })
 
 it('an error has the same fields beside and inside a circular field', async () => {

@@ -1,0 +1,89 @@
+import { isCredential, isQueryCredential, redactUrls } from './credentials.ts'
+import { isObject } from './members.ts'
+
+/*
+ * Which log fields may have the credentials of an HTTP call, and which of their parts are secret? Clients differ in
+ * their classes, and a spread or `toJSON` drops the class. So these rules go by shapes and names.
+ *
+ * The first question must let the user's own data pass, such as a `nextToken` or the `headers` of a CSV file. The second
+ * one is asked only inside a field that has failed the first, so it hides whatever is in doubt.
+ */
+
+const HEADERS = /headers?$/i
+const QUERY = /^(?:params|query|qs|searchParams)$/
+/** Names that stand for a credential only in a header, such as `Ocp-Apim-Subscription-Key` or `X-Auth`. */
+const HEADER_CREDENTIAL = /^(?!www-|access-control-)(?!.*idempotency).*(?:auth(?!or)|session|key$)/i
+/** A header line of a request that is already serialized. */
+const HEADER_LINE = /(?:^|\r\n)([\w-]{1,100}):/g
+/** A string property in a JSON text. */
+const JSON_PROPERTY = /("([\w.-]{1,100})"\s{0,9}:\s{0,9}")(?:[^"\\]|\\.)*/g
+
+const eventHeaders = new WeakSet<object>()
+
+/** Keeps an event's headers readable in logs, although their names may look like credentials. */
+export function markEventHeaders(headers: object): void {
+  eventHeaders.add(headers)
+}
+
+/** Whether this is a request, its settings or a response. An event has `headers` too, but none of the others. */
+export function isHttp(value: unknown): boolean {
+  if (!isObject(value) || !('headers' in value || '_header' in value)) return false
+
+  const { url, baseURL, hostname, method, status, statusCode } = Object(value)
+  return (url ?? baseURL ?? hostname ?? method) !== undefined || typeof (status ?? statusCode) === 'number'
+}
+
+/** Whether the fields themselves are the properties of a request or response, or its headers. */
+export function areHttpParts(fields: object): boolean {
+  // The request of got, or of an axios call without a response, is a stream that has its headers further down.
+  if (isHttp(fields) || '_writableState' in fields) return true
+
+  const properties = Object.entries(Object.getOwnPropertyDescriptors(fields))
+  return properties.some(([name, { value }]) => isEvidentSecret(name, value))
+}
+
+/** Whether a property is a secret header, or a collection of headers with one. */
+export function hasSecretHeader(name: string, value: unknown): boolean {
+  if (isEvidentSecret(name, value)) return true
+  if (!HEADERS.test(name)) return false
+  if (typeof value === 'string') return hasSecretLine(value)
+  if (!isObject(value)) return false
+
+  const headers = Array.isArray(value) ? value.flat() : value
+  return Object.keys(headers).some((header) => isSecretProperty(headers, header, name))
+}
+
+/** Whether to hide the property `name`. `ownerName` is the name under which its owner is logged. */
+export function isSecretProperty(owner: object, name: string, ownerName: string): boolean {
+  if (eventHeaders.has(owner)) return isEvidentSecret(name, Reflect.get(owner, name))
+  // Node and undici list names and values in turn, and `fetch` takes pairs.
+  if (Array.isArray(owner)) return Number(name) % 2 === 1 && isListedSecret(owner[Number(name) - 1])
+  if (QUERY.test(ownerName)) return isQueryCredential(name)
+  return HEADERS.test(ownerName) || name.includes('-') ? isSecretHeader(name) : isCredential(name)
+}
+
+/** Hides the credentials in a text, which can be a URL, a body of JSON or form data, or a serialized request. */
+export function redactText(text: string, name: string): string {
+  if ((HEADERS.test(name) || text.includes('\r\n')) && hasSecretLine(text)) return '[hidden]'
+
+  // Form data is a query without its question mark.
+  const withoutUrls = redactUrls(`?${text}`).slice(1)
+  return withoutUrls.replace(JSON_PROPERTY, (all, start, own) => (isCredential(own) ? `${start}[hidden]` : all))
+}
+
+const isSecretHeader = (name: string): boolean => isCredential(name) || HEADER_CREDENTIAL.test(name)
+
+/** The columns of a CSV file are a list of headers too, and one of them can be `password`. */
+const isListedSecret = (name: unknown): boolean =>
+  typeof name === 'string' && /^[\w-]+-\w+$|^(?:authorization|cookie|apikey)$/i.test(name) && isSecretHeader(name)
+
+const hasSecretLine = (text: string): boolean =>
+  text.matchAll(HEADER_LINE).some(([, name = '']) => isSecretHeader(name))
+
+/** Recognizes a header wherever it stands. A payment's `authorization` code has no scheme, such as `Bearer`. */
+function isEvidentSecret(name: string, value: unknown): boolean {
+  if (/^set-cookie$/i.test(name)) return true
+  if (typeof value !== 'string') return false
+  if (/^(?:proxy-)?authorization$/i.test(name)) return /^[\w-]+ \S/.test(value)
+  return /^x-|api-key$/i.test(name) && isSecretHeader(name)
+}
