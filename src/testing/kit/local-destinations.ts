@@ -72,6 +72,7 @@ function faultOfSize(bytes: number, limit: number, service: string): string | un
 export function createLocalDestinations(
   { routes, destinations }: CheckedRoutes,
   say: (line: string) => void,
+  isSqsDown: () => boolean,
 ): LocalDestinations {
   /** For each name, its messages by deduplication id. So an event that the relay sends again is listed once. */
   const received = new Map<string, Map<string, SentMessage>>()
@@ -83,6 +84,8 @@ export function createLocalDestinations(
     const publisher = createPublisher({
       name,
       send: async (message) => {
+        if (kind === 'sqs' && isSqsDown()) return { status: 'failed', reason: 'ServiceUnavailable' }
+
         const { entry, fault } = prepare(message)
         if (fault !== undefined) {
           say(`The destination ${name} rejects an event of the type ${message.type}: ${fault}`)

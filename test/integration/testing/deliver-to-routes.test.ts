@@ -187,3 +187,26 @@ it('`deliverTo` checks the routes before it starts anything, and warns of a patt
   await aws.deliverTo([{ type: 'visit.*', to: [topic] }])
   expect(printed).toContainEqual(expect.stringContaining('looks like a pattern'))
 })
+
+it('an SQS outage stops the queues of routes and consumers until it ends, and no topic or bus', async () => {
+  const { aws } = await start()
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const queues = ['jobs', 'jobs.fifo'].map((name) => ({ kind: 'sqs', name }))
+  const topics = ['news', 'news.fifo'].map((name) => ({ kind: 'sns-topic', name }))
+  const others = [...topics, { kind: 'event-bus', name: 'bus' }]
+  const handled: unknown[] = []
+  const handlers = [on('visit.booked', 'note', ({ data }) => void handled.push(data))]
+  await aws.deliverTo([{ to: [...queues, ...others] }], { name: 'notes', handlers })
+  const counts = (all: readonly { readonly name: string }[]) => all.map(({ name }) => aws.sent(name).length)
+
+  aws.setSqsOutage(true)
+  const event = { source: 'clinic', type: 'visit.booked' }
+  await outbox.transact({ events: [{ ...event, data: 0 }, ...[1, 2].map((data) => ({ ...event, group: 'g', data }))] })
+  await expect.poll(() => counts(others), { timeout: 30_000 }).toEqual([3, 3, 3])
+  expect([...counts(queues), handled.length]).toEqual([0, 0, 0])
+
+  aws.setSqsOutage(false)
+  await aws.idle()
+  expect([...counts([...queues, ...others]), handled.length]).toEqual([3, 3, 3, 3, 3, 3])
+  expect(handled.filter((data) => data !== 0)).toEqual([1, 2])
+})
