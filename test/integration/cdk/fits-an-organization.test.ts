@@ -51,7 +51,9 @@ describe('in an organization with its own CDK rules', () => {
   it('the relay and the sweeper can run in your VPC', () => {
     const template = synthesise((stack) => {
       const vpc = new Vpc(stack, 'Vpc', { maxAzs: 2 }) as IVpc
-      new TransactionalOutbox(stack, 'Outbox', { vpc, verify: true }).addConsumer('Orders', { handler: someFunction(stack) })
+      new TransactionalOutbox(stack, 'Outbox', { vpc, verify: true }).addConsumer('Orders', {
+        handler: someFunction(stack),
+      })
     })
     for (const name of FUNCTIONS) {
       expect(resourceOf(template, 'AWS::Lambda::Function', name).Properties['VpcConfig']).toBeDefined()

@@ -9,8 +9,9 @@ import { OutboxError } from '../../../src/base/errors.ts'
 import { consoleLogger } from '../../../src/base/telemetry.ts'
 import { createConsumer, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'
+import { bodyFor } from '../../support/identity.ts'
 import { listenToOutput } from '../../support/output.ts'
-import { createConsumerKit } from '../../support/setups/consumer-kit.ts'
+import { createConsumerKit, rowNames } from '../../support/setups/consumer-kit.ts'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -133,7 +134,7 @@ async function loggedInHandler(isInstrumented: boolean, fieldsOf: (event: Event)
   const handlers = [on('order.placed', 'ship', (event, { logger }) => logger.info('failed', fieldsOf(event)))]
   const kit = createConsumerKit({ handlers })
   const { logger: _, ...options } = kit.options
-  await kit.send({ n: 1, headers })
+  kit.sqs.queue.accept({ MessageBody: bodyFor(rowNames({ n: 1 }), { headers }), MessageGroupId: 'a' })
   const consumer = createConsumer(options)
   await kit.invoke(10, isInstrumented ? (middy(consumer).use(instrumentConsumer()) as never) : consumer)
 

@@ -3,9 +3,9 @@ import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import middy from '@middy/core'
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createConsumer, on, retryLater } from '../../../src/consumer/index.ts'
+import { type Around, createConsumer, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox, defineEvent } from '../../../src/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { bodyFor } from '../../support/identity.ts'
@@ -175,4 +175,44 @@ it('the error-tracking sample reports handler errors, but not `retryLater`', asy
   expect(capture.mock.calls).toEqual([[error, { extra: { id: expect.any(String), type: 'order.placed', attempt: 1 } }]])
   expect(ship).toHaveBeenCalledTimes(3)
   expect(tracker.withIsolationScope).toHaveBeenCalledTimes(3)
+})
+
+describe('an error of the tracer neither skips nor repeats a handler, and hides none of its errors', () => {
+  async function runsWith(around: Around) {
+    const ship = vi.fn()
+    const refuse = vi.fn().mockRejectedValue(permanentError('no carrier'))
+    const handlers = [on('order.placed', 'ship', ship), on('order.placed', 'refuse', refuse)]
+    const kit = createConsumerKit({ handlers, consumer: { around } })
+    await kit.send({ n: 1 })
+    await kit.drain()
+    return { runs: [ship, refuse].map(({ mock }) => mock.calls.length), dead: kit.deadLetters().length }
+  }
+
+  const ONCE = { runs: [1, 1], dead: 1 }
+  const fail = (): never => {
+    throw new Error('no collector')
+  }
+
+  it.each<[string, object]>([
+    ['before the handler', { withIsolationScope: fail }],
+    ['after it', { withIsolationScope: (run: () => Promise<void>) => run().finally(fail) }],
+    ['in its report', { withIsolationScope: (run: () => Promise<void>) => run(), captureException: fail }],
+  ])('in the error-tracking sample, %s', async (_, tracker) => {
+    const { reportErrors } = await import(join(await writePage(PAGE), 'report-errors.ts'))
+    expect(await runsWith(reportErrors({ captureException: () => {}, ...tracker }))).toEqual(ONCE)
+  })
+
+  it.each(['onStart', 'onEnd'] as const)('in the tracing sample, in `%s` of a span processor', async (step) => {
+    startTracing()
+    const broken = vi.spyOn(SimpleSpanProcessor.prototype, step).mockImplementation(fail)
+    onTestFinished(() => broken.mockRestore())
+    const { around } = await import(join(await writePage(PAGE), 'tracing.ts'))
+    expect(await runsWith(around)).toEqual(ONCE)
+    expect(broken).toHaveBeenCalled()
+  })
+
+  it('control: a hook that lets the error pass repeats the handler', async () => {
+    const { runs } = await runsWith((_event, _context, next) => next().finally(fail))
+    expect(runs).toEqual([8, 8])
+  })
 })

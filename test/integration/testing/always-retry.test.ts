@@ -101,11 +101,6 @@ const BUGS: Record<string, Twins> = {
     (_, call) => call(),
     () => String(Date.now()),
   ),
-  'a catch of all errors that commits another result': {
-    ...TOTAL,
-    wrong: (ctx) => add(ctx).catch(() => ctx.commit([put('rejected')])),
-    right: (ctx) => add(ctx).catch(ifSoldOut(() => ctx.commit([put('rejected')]))),
-  },
   'a refund without a key after CONDITION_FAILED': withKeys(
     (ctx, call) => ctx.commit([SOLD_OUT]).catch(ifSoldOut(call)),
     randomUUID,
@@ -273,22 +268,24 @@ describe('the rejected commit', () => {
     expect(await items()).toEqual(ADDED_ONCE)
   })
 
-  it('ends in the permanentError that the handler makes of it, with a warning', async () => {
+  it('ends in the permanentError that the handler makes of it, with one warning', async () => {
     const { run, warn } = await openKit()
-    await expect(run((ctx) => add(ctx).catch(() => permanentError('Sold out')))).rejects.toThrow('Sold out')
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('alwaysRetry rejected a ctx.commit of bill '))
+    const giveUp = () => run((ctx) => add(ctx).catch(() => permanentError('Sold out')))
+    for (const _ of [1, 2]) await expect(giveUp()).rejects.toThrow('Sold out')
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('alwaysRetry rejected a ctx.commit of bill ')]])
   })
 
-  it('causes one warning for a handler that commits again', async () => {
-    const { run, warn } = await openKit()
-    for (const pk of ['a', 'b']) await run((ctx) => add(ctx).catch(() => ctx.commit([put(pk)])))
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("isOutboxError(error, 'CONDITION_FAILED')")]])
+  it('is retried without a warning if the handler commits another result', async () => {
+    const { run, items, warn } = await openKit()
+    await run((ctx) => add(ctx).catch(() => ctx.commit([put('rejected')])))
+    expect(await items()).toEqual(ADDED_ONCE)
+    expect(warn).not.toHaveBeenCalled()
   })
 
   it('causes a warning for each handler, which names its consumer', async () => {
     const kit = await openKit()
     const handlers = ['a', 'b'].map((name) =>
-      on('order.placed', name, (_, ctx) => add(ctx).catch(() => ctx.commit([]))),
+      on('order.placed', name, (_, ctx) => add(ctx).catch(() => permanentError('Sold out'))),
     )
     await deliver(kit, ...handlers)
     expect(kit.warn.mock.calls).toEqual([[expect.stringContaining(' shop/a ')], [expect.stringContaining(' shop/b ')]])

@@ -1,7 +1,8 @@
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { type HandlerContext, on } from '../../../src/consumer/index.ts'
+import { createLedger, type HandlerContext, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { nativeClient } from '../../../src/transaction/dynamo-session.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
@@ -36,7 +37,7 @@ const ship = on('placed', 'ship', async ({ data }, context) => {
 })
 
 const start = (alwaysRetry = false) => startLocalAws({ tables: { lines: ['id'] }, alwaysRetry, setEnv: false })
-const tableOf = ({ dynamo, outboxTable }: LocalAws) => ({ client: dynamo, tableName: outboxTable })
+const tableOf = (aws: LocalAws) => ({ documentClient: nativeClient(aws.dynamo), tableName: aws.outboxTable })
 const publish = (aws: LocalAws, data: string) =>
   createOutbox(tableOf(aws)).transact({ events: [{ source: 'shop', type: 'placed', data }] })
 
@@ -59,6 +60,20 @@ describe.each([false, true])('with alwaysRetry: %s,', async (alwaysRetry) => {
   })
 })
 
+it('a late commit of a failed run is no loss, because the event is retried', async () => {
+  await using aws = await start()
+  const contexts: HandlerContext[] = []
+  const fail = on('placed', 'ship', (_, context) => {
+    if (contexts.push(context) === 1) throw new Error('no mail')
+  })
+  await aws.deliverTo({ name: 'shipping', handlers: [fail], logger: QUIET })
+  await publish(aws, '')
+  await aws.advanceTime(1000)
+  await expect(contexts[0]?.commit(LINES)).rejects.toThrow('had ended')
+  await aws.advanceTime(10_000)
+  expect(contexts).toHaveLength(2)
+})
+
 it('a loss fails `advanceTime`, and a commit after the end of `runHandler` fails `stop`', async () => {
   const aws = await start()
   onTestFinished(() => aws.stop().catch(() => {}))
@@ -67,7 +82,10 @@ it('a loss fails `advanceTime`, and a commit after the end of `runHandler` fails
   await expect(aws.advanceTime(1000)).rejects.toThrow(LOST)
 
   const contexts: HandlerContext[] = []
-  await aws.runHandler(on('placed', 'ship', (_, context) => void contexts.push(context)), { data: {} })
+  await aws.runHandler(
+    on('placed', 'ship', (_, context) => void contexts.push(context)),
+    { data: {} },
+  )
   await expect(contexts[0]?.commit(LINES)).rejects.toThrow('had ended')
   await expect(aws.stop()).rejects.toThrow(LOST)
   await expect(fetch(aws.address.sqsEndpoint)).rejects.toThrow('fetch failed')
@@ -75,9 +93,10 @@ it('a loss fails `advanceTime`, and a commit after the end of `runHandler` fails
 
 it("a worker's handler fails the test in the same cases", async () => {
   await using aws = await start()
-  const outbox = createOutbox({ ...tableOf(aws), deliverTo: 'workers' })
+  const outbox = createOutbox({ ...tableOf(aws), delivery: 'worker' })
+  const ledger = createLedger({ ...tableOf(aws), tableName: aws.ledgerTable })
   const stopping = new AbortController()
-  const options = { ...tableOf(aws), ledgerTable: aws.ledgerTable, source: 'shop', logger: QUIET, pollMs: 20 }
+  const options = { ...tableOf(aws), ledger, source: 'shop', logger: QUIET, idleSeconds: 1 }
   const worker = runWorker({ ...options, name: 'shipping', handlers: [ship], signal: stopping.signal })
   onTestFinished(() => stopping.abort())
 
@@ -85,8 +104,8 @@ it("a worker's handler fails the test in the same cases", async () => {
     const before = runs
     await outbox.transact({ events: [{ source: 'shop', type: 'placed', data }] })
     await waitFor(() => runs > before)
-    if (data in LOSING) await expect(aws.idle()).rejects.toThrow(LOST)
-    else await aws.idle()
+    const outcome = () => aws.idle().then(() => 'passed', String)
+    await expect.poll(outcome).toMatch(data in LOSING ? LOST : 'passed')
   }
   stopping.abort()
   await worker

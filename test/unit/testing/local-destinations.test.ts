@@ -4,7 +4,11 @@ import { readWrittenRoutes } from '../../../src/destination/publishers/written-r
 import { createLocalDestinations } from '../../../src/testing/kit/local-destinations.ts'
 
 function open(kind: string) {
-  const { routes, sent } = createLocalDestinations(readWrittenRoutes('routes', [{ to: { kind, name: 'a' } }]), () => {}, () => false)
+  const { routes, sent } = createLocalDestinations(
+    readWrittenRoutes('routes', [{ to: { kind, name: 'a' } }]),
+    () => {},
+    () => false,
+  )
   const [publisher] = compileRoutes(routes).publishers
   const send = async (deduplicationId: string, body = '{}') =>
     (await publisher?.publish([{ deduplicationId, groupId: 'g', source: 's', type: 't', body }]))?.[0]?.status
