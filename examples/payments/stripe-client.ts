@@ -16,8 +16,9 @@ export async function createStripe(): Promise<Stripe> {
 }
 
 /**
- * Awaits a read. If Stripe is down, the event waits, and uses up no attempt. That wait can outlast an idempotency key, so
- * refunds and payouts do not use this: one that Stripe answered with a 500 can still complete, unseen by their look-up.
+ * Awaits a read. If Stripe is down, the handler pauses, and its events use up no attempts. That wait can outlast an
+ * idempotency key, so refunds and payouts do not use this: one that Stripe answered with a 500 can still complete, unseen
+ * by their look-up.
  */
 export async function readOrWait<Result>(read: Promise<Result>): Promise<Result> {
   try {
@@ -25,7 +26,7 @@ export async function readOrWait<Result>(read: Promise<Result>): Promise<Result>
   } catch (error) {
     const { StripeAPIError, StripeConnectionError, StripeRateLimitError } = Stripe.errors
     const isOutage = [StripeAPIError, StripeConnectionError, StripeRateLimitError].some((kind) => error instanceof kind)
-    throw isOutage ? retryLater({ reason: 'Stripe is unavailable' }) : error
+    throw isOutage ? retryLater({ all: true, reason: 'Stripe is unavailable' }) : error
   }
 }
 

@@ -24,11 +24,31 @@ it('the sample keeps its limit, and waits for Retry-After without using up an at
   onTestFinished(() => void vi.unstubAllGlobals())
   for (const n of upTo(12)) await shop.write({ type: 'page.edited', data: { path: `/${n}` } })
   await shop.run(14 * MINUTE)
-  expect(calls).toHaveLength(12)
+  expect(calls).toHaveLength(1)
   await shop.run(10 * MINUTE)
   expect(calls).toHaveLength(13)
   expect(peakOf(calls, 1000)).toBeLessThanOrEqual(5)
   expect(await shop.listed()).toEqual([])
+})
+
+it.each([
+  ['refuses connections', () => Promise.reject(new TypeError('fetch failed'))],
+  ['answers 502', async () => new Response('', { status: 502 })],
+])('the sample pauses while the CDN %s, and then purges each page', async (_, fail) => {
+  const { purgeCache } = await load('purge-cache.ts')
+  const shop = openWiredShop({ handlers: [purgeCache] })
+  const end = shop.clock.now() + 60 * MINUTE
+  const calls = { failed: 0, purged: 0 }
+  vi.stubGlobal('fetch', async () => {
+    const isDown = shop.clock.now() < end
+    calls[isDown ? 'failed' : 'purged'] += 1
+    return isDown ? fail() : new Response()
+  })
+  onTestFinished(() => void vi.unstubAllGlobals())
+  for (const n of upTo(20)) await shop.write({ type: 'page.edited', data: { path: `/${n}` } })
+  await shop.run(80 * MINUTE)
+  expect(calls.failed).toBeLessThan(60)
+  expect(calls.purged).toBe(20)
 })
 
 it('`rateLimit.key` gives each tenant its own quota', async () => {

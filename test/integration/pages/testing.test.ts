@@ -8,7 +8,7 @@ const PAGE = 'docs/guides/testing.md'
 
 // `npm run test:compatibility` compiles 'test/shop.test.ts', and runs it with Jest.
 // Each file gets its own copy of the app, as it does under a test runner.
-for (const file of ['first.test.mts', 'shop.test.mts', 'time.test.mts', 'dead-letter.test.mts'])
+for (const file of ['first.test.mts', 'shop.test.mts', 'time.test.mts', 'dead-letter.test.mts', 'wrapper.test.mts'])
   await describeTestsOf(PAGE, [file])
 
 describe('the fake provider', () => {

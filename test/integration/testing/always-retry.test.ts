@@ -66,6 +66,10 @@ async function deliver({ aws, write }: Kit, ...handlers: Handler[]): Promise<voi
   await aws.idle()
 }
 
+/** The handlers that the kit has warned of. */
+const rejectionsIn = (calls: readonly unknown[][]): readonly string[] =>
+  calls.flatMap(([line]) => /^alwaysRetry rejected a ctx\.commit of (\S+)/.exec(String(line))?.[1] ?? [])
+
 const ifSoldOut = (react: () => unknown) => (error: unknown) => {
   if (!isOutboxError(error, 'CONDITION_FAILED')) throw error
   return react()
@@ -272,7 +276,7 @@ describe('the rejected commit', () => {
     const { run, warn } = await openKit()
     const giveUp = () => run((ctx) => add(ctx).catch(() => permanentError('Sold out')))
     for (const _ of [1, 2]) await expect(giveUp()).rejects.toThrow('Sold out')
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('alwaysRetry rejected a ctx.commit of bill ')]])
+    expect(rejectionsIn(warn.mock.calls)).toEqual(['bill'])
   })
 
   it('is retried without a warning if the handler commits another result', async () => {
@@ -288,7 +292,7 @@ describe('the rejected commit', () => {
       on('order.placed', name, (_, ctx) => add(ctx).catch(() => permanentError('Sold out'))),
     )
     await deliver(kit, ...handlers)
-    expect(kit.warn.mock.calls).toEqual([[expect.stringContaining(' shop/a ')], [expect.stringContaining(' shop/b ')]])
+    expect(rejectionsIn(kit.warn.mock.calls)).toEqual(['shop/a', 'shop/b'])
   })
 
   it('does not come again after a redrive of the dead letter that it has caused', async () => {
