@@ -180,22 +180,20 @@ describe('ctx.commit', () => {
     },
   )
 
-  it('can be called again after DynamoDB rejects the transaction', async () => {
-    const condition: CommitOutcome = { status: 'condition-failed', index: 0, cause }
-    const outage: CommitOutcome = { status: 'unavailable', reason: 'x', advice: '', cause }
-    for (const [refused, commits] of [
-      [condition, 2],
-      [outage, 2],
-      [condition, 1],
-    ] as const) {
-      const { invoke, state, committer } = await given(async ({ commit }) => {
-        await expect(commit([])).rejects.toThrow()
-        if (commits === 2) await commit([])
-      }, refused)
-      expect(await invoke()).toMatchObject({ kept: 0 })
-      expect(state.runs).toEqual(1)
-      expect(committer.requests.length).toEqual(commits - 1)
-    }
+  const CONDITION_FAILS: CommitOutcome = { status: 'condition-failed', index: 0, cause }
+  const OUTAGE: CommitOutcome = { status: 'unavailable', reason: 'x', advice: '', cause }
+  it.each<[string, CommitOutcome, { commits: number; kept: number; sent: number }]>([
+    ['can be called again after a failed condition', CONDITION_FAILS, { commits: 2, kept: 0, sent: 1 }],
+    ['need not be called again after a failed condition', CONDITION_FAILS, { commits: 1, kept: 0, sent: 0 }],
+    ['sends nothing more after an outage', OUTAGE, { commits: 2, kept: 1, sent: 0 }],
+  ])('%s', async (_, refused, { commits, kept, sent }) => {
+    const { invoke, state, committer } = await given(async ({ commit }) => {
+      await expect(commit([])).rejects.toThrow()
+      if (commits === 2) await commit([])
+    }, refused)
+    expect(await invoke()).toMatchObject({ kept })
+    expect(state.runs).toEqual(1)
+    expect(committer.requests.length).toEqual(sent)
   })
 
   it('fails the attempt on an EVENT_CONFLICT, even if the handler swallows the error', async () => {

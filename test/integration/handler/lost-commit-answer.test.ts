@@ -8,38 +8,31 @@ import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { addFaults, awsError, networkError } from '../../support/faults/faults.ts'
 
 it.each([
-  ['first', 0],
-  ['second', 1],
-])(
-  'after two `ctx.commit` calls get no response, a third returns the event ids that the %s call stored',
-  async (_, written) => {
-    const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
-    const faults = addFaults(client)
-    const outbox = createOutbox({ client, tableName: outboxTable, clock: { ...systemClock, sleep: async () => {} } })
-    const denied = { before: awsError('AccessDeniedException') }
-    const handle = async ({ commit }: HandlerContext) => {
-      const pay = () => commit([], { events: [{ source: 'shop', type: 'paid', data: {} }] })
-      for (const n of [0, 1]) {
-        faults.next(
-          'TransactWriteItemsCommand',
-          n === written ? { after: networkError() } : { before: networkError() },
-          denied,
-        )
-        faults.next('TransactGetItemsCommand', denied)
-        await expect(pay()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-        faults.reset()
-      }
-      return (await pay()).events
+  ['written', { after: networkError() }, { status: 'handled', types: ['paid'] }],
+  ['not written', { before: networkError() }, { status: 'later', types: [] }],
+])('a `ctx.commit` without a response that was %s decides the event, and no later call does', async (_, fault, end) => {
+  const { client, outboxTable, ledgerTable, table } = createFakeDynamo()
+  const faults = addFaults(client)
+  const outbox = createOutbox({ client, tableName: outboxTable, clock: { ...systemClock, sleep: async () => {} } })
+  const denied = { before: awsError('AccessDeniedException') }
+  const codes: unknown[] = []
+  const handle = async ({ commit }: HandlerContext) => {
+    faults.next('TransactWriteItemsCommand', fault, denied)
+    faults.next('TransactGetItemsCommand', denied)
+    for (const type of ['paid', 'declined']) {
+      await commit([], { events: [{ source: 'shop', type, data: {} }] }).catch(({ code }) => codes.push(code))
+      faults.reset()
     }
-    const outcome = await processOnce(
-      createLedger({ client, tableName: ledgerTable }),
-      { consumer: 'c', handler: 'pay', eventId: '1', outbox },
-      handle,
-    )
-    const stored = table(outboxTable)
-      .items()
-      .map(({ id }) => ({ id: id?.S, inserted: true }))
-    expect(stored).toHaveLength(1)
-    expect(outcome).toMatchObject({ status: 'handled', result: stored })
-  },
-)
+  }
+
+  const { status } = await processOnce(
+    createLedger({ client, tableName: ledgerTable }),
+    { consumer: 'c', handler: 'pay', eventId: '1', outbox },
+    handle,
+  )
+  const types = table(outboxTable)
+    .items()
+    .map(({ type }) => type?.S)
+  expect({ status, types }).toEqual(end)
+  expect(codes).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
+})

@@ -14,7 +14,7 @@ type Handle = (outbox: Outbox, ctx: HandlerContext) => unknown
 const CREDIT = { source: 'wallets', type: 'wallet.credited', data: {} }
 const KEYED = { ...CREDIT, type: 'wallet.opened', key: 'k' }
 const TOMORROW = createManualClock().now() + DAY
-const ADVICE = expect.stringMatching(/ctx\.commit.*ctx\.idempotencyKey.*random key\.$/)
+const ADVICE = expect.stringMatching(/ctx\.commit.*once.*last step.*ctx\.idempotencyKey.*random key\./)
 const credit = (outbox: Outbox) => outbox.transact({ events: [CREDIT] })
 
 /** Its handler fails in its first two attempts, after `handle`. */
@@ -66,6 +66,15 @@ describe('a `transact` that a retry of its handler would write again', () => {
     onTestFinished(() => void process.off('unhandledRejection', onUnhandled))
     const { result } = await play((outbox, ctx) => setImmediate(start(outbox, ctx)))
     expect([result, onUnhandled.mock.calls]).toEqual([REFUSED, []])
+  })
+
+  it('is an unhandled rejection in an async function that nobody awaits', async () => {
+    const onUnhandled = vi.fn()
+    process.on('unhandledRejection', onUnhandled)
+    onTestFinished(() => void process.off('unhandledRejection', onUnhandled))
+    const service = async (outbox: Outbox) => void (await credit(outbox))
+    await play((outbox) => setImmediate(void service(outbox)))
+    expect(onUnhandled.mock.calls.map(([error]) => error.message)).toEqual([ADVICE])
   })
 
   it('is written once by a redrive after the fix', async () => {

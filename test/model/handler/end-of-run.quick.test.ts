@@ -70,11 +70,14 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
       expect(await play(runner, handle)).toMatchObject({ ...right, runs: pages })
     })
 
-    it.for(['throttled', 'denied', 'dropped'] as const)('writes all once, although the table has %s it', async (kind) => {
-      const end = await play(runner, handle, outage(kind, failing))
-      expect(end).toMatchObject(right)
-      if (kind === 'throttled') expect(end.attempts).toBe(0)
-    })
+    it.for(['throttled', 'denied', 'dropped'] as const)(
+      'writes all once, although the table has %s it',
+      async (kind) => {
+        const end = await play(runner, handle, outage(kind, failing))
+        expect(end).toMatchObject(right)
+        if (kind === 'throttled') expect(end.attempts).toBe(0)
+      },
+    )
   })
 
   it('may commit something else after a failed condition, or an invalid item', async () => {
@@ -90,7 +93,11 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
   })
 
   it('has its run ended at once if it keeps repeating a denied commit', async () => {
-    const end = await play(runner, CATCH_ALLS['repeats its commit until it succeeds'].handle, outage('denied', 'debit', 3))
+    const end = await play(
+      runner,
+      CATCH_ALLS['repeats its commit until it succeeds'].handle,
+      outage('denied', 'debit', 3),
+    )
     expect(end).toMatchObject({ state: 'handled', runs: 2, logs: expect.stringContaining('keeps repeating') })
     expect(end.firstRunMs).toBeLessThan(200)
   })
@@ -110,7 +117,8 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
     ['with a key', ({ transact }) => transact()],
     ['without events', ({ outbox, write }) => outbox.transact({ writes: [write('mail')] })],
   ])('may repeat a denied transact %s', async ([, call]) => {
-    const handle = (tools: Tools) => (call(tools) as Promise<unknown>).catch(() => tools.sleep(4000).then(() => call(tools)))
+    const handle = (tools: Tools) =>
+      (call(tools) as Promise<unknown>).catch(() => tools.sleep(4000).then(() => call(tools)))
     expect(await play(runner, handle, outage('denied', 'mail', 3))).toMatchObject({ writes: ['mail'], runs: 1 })
   })
 
@@ -136,7 +144,11 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
   })
 
   it('has a transact logged that an outage fails after its commit', async () => {
-    const end = await play(runner, ({ debit, transact }) => debit().then(() => void transact()), outage('denied', 'mail'))
+    const end = await play(
+      runner,
+      ({ debit, transact }) => debit().then(() => void transact()),
+      outage('denied', 'mail'),
+    )
     expect(end).toMatchObject({ writes: ['debit'], runs: 1, logs: expect.stringContaining('failed after ctx.commit') })
   })
 
@@ -193,7 +205,10 @@ describe.for(RUNNERS)('a handler in a %s', (runner) => {
     ['a report with events', ({ mail }) => ({ count: 1, events: [mail] })],
     ['the result of transact', ({ outbox, mail }) => outbox.transact({ cancels: [{ source: 'mail', key: mail.key }] })],
     ['the result of collect', ({ collect }) => collect()],
-    ['the result of its commit', ({ ctx, mail }) => ctx.commit([], { events: [mail], cancels: [{ source: 'a', key: 'b' }] })],
+    [
+      'the result of its commit',
+      ({ ctx, mail }) => ctx.commit([], { events: [mail], cancels: [{ source: 'a', key: 'b' }] }),
+    ],
     [
       'what it has passed to transact',
       (tools) => {

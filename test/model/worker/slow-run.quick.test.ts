@@ -99,7 +99,10 @@ it.for([
     return clock.sleep(seconds * 1000).then(() => answer)
   })
   await site.pass(5 * MINUTE)
-  expect([site.runs, site.effects]).toEqual([['g1', 'g2'], ['h g1', 'h g2']])
+  expect([site.runs, site.effects]).toEqual([
+    ['g1', 'g2'],
+    ['h g1', 'h g2'],
+  ])
 })
 
 it('a hanging handler and an event that has crashed another worker do not stop the other groups', async () => {
