@@ -27,7 +27,7 @@ export async function readRowsEventuallyConsistent(
   const rows: LedgerRow[] = []
   await forEachConcurrently(chunksOf([...distinct.values()], KEYS_PER_READ), CONCURRENT_READS, async (page) => {
     const items = await batchRead(table, page)
-    rows.push(...items.flatMap((item) => parseLedgerRow(plainItem(item)) ?? []))
+    rows.push(...items.map((item) => parseLedgerRow(plainItem(item))).filter((row) => row !== undefined))
   })
   return rows
 }
