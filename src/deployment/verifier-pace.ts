@@ -32,28 +32,28 @@ export function loadOf(table: DescribedTable): TableLoad {
 
 /** The time reserved at the end of each invocation of the verifier, to finish its current step and store the result. */
 export const RESERVE_SECONDS = 60
-const WORKING_SECONDS_A_DAY = (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
+export const WORKING_SECONDS_A_DAY =
+  (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
 
 /** The verifier's share of a table's read capacity. It uses more if a full scan would otherwise take over a day. */
 export const CAPACITY_SHARE = 0.25
 
 /**
- * An estimate of how many outbox rows the verifier checks per second. A row costs 0.12 ms of CPU, and the default
- * memory size provides 0.29 vCPU. That would allow 2,400 rows, but some time goes to waiting for DynamoDB.
+ * The verifier's time at its default memory size, in milliseconds: for each row that it scans, each event that it looks
+ * up, and each handler of that event. The benchmark `tools` fails if these promise more than it measures.
  */
-const ROWS_A_SECOND = 2000
-/** A scan that takes two days looks up the events of about this many days in the ledgers. It only reads older rows. */
-const LOOKED_UP_DAYS = 7
-/** The time for such an older row, as a share of that for a checked one. It needs a fifth of the CPU, plus the wait. */
-const OLD_ROW_SHARE = 1 / 3
+const MS = { scanned: 0.0137, lookedUp: 0.3, handler: 0.1865 }
+/** A scan that takes two days looks up the events of about this many days in the ledgers. */
+const LOOKED_UP_DAYS = 3.75
 
 /**
  * The largest number of outbox rows that the verifier can scan at its default memory size before the `VerifierLate`
- * alarm fires (`lateDays`). `keepSeconds` is the outbox's `keepRelayed`.
+ * alarm fires (`lateDays`). `keepSeconds` is the outbox's `keepRelayed`, and each event has so many `handlers`.
  */
-export function maxVerifiableRows(keepSeconds: number): number {
+export function maxVerifiableRows(keepSeconds: number, handlers: number): number {
   const lookedUp = Math.min(1, (LOOKED_UP_DAYS * 86_400) / keepSeconds)
-  return (ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays) / (lookedUp + (1 - lookedUp) * OLD_ROW_SHARE)
+  const rowMs = MS.scanned + lookedUp * (MS.lookedUp + handlers * MS.handler)
+  return (1000 * WORKING_SECONDS_A_DAY * VERIFIER.lateDays) / rowMs
 }
 
 /**

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import type { DeclaredHandlers } from '../../../../src/deployment/declared-types.ts'
 import { checkDeployment as check } from '../../../../src/ops/doctor/check-deployment.ts'
 import type {
   ConsumerFacts,
@@ -345,6 +346,28 @@ describe('for customized deployments, `doctor`', () => {
     withShop({ ownFunction: true, handler: fn('shop-handlers', environment), mappings: mappings.map(mapped) })
   const verified = (passDays: number | undefined, more: Partial<Deployment>) => ({ verifier: { passDays }, ...more })
   const load = (rows: number, readCapacity?: number) => ({ load: { rows, bytes: rows * 750, readCapacity } })
+  const THREE = { handlers: ['c/a', 'c/b', 'c/c'] }
+  const SPREAD = { ...THREE, takes: { 'c/a': ['x'], 'c/b': ['y'], 'c/c': ['z'] } }
+
+  it.each<[number, readonly DeclaredHandlers[], number | undefined, string | undefined]>([
+    [450, [THREE], undefined, undefined],
+    [470, [THREE], undefined, 'about 460 events a second, with 3 handlers'],
+    [470, [THREE], 1.5, 'about 460 events a second, with 3 handlers'],
+    [470, [THREE], 0.9, undefined],
+    [470, [{}, {}, {}], undefined, 'with 3 handlers'],
+    [470, [SPREAD], undefined, undefined],
+    [470, [SPREAD, SPREAD, {}], undefined, 'with 3 handlers'],
+    [800, [SPREAD], undefined, 'about 760 events a second, with 1 handler '],
+  ])('compares %i events a second with what the verifier can check for %j', (rate, declared, passDays, advice) => {
+    const consumer = { name: 'c', ledgerTable: 'ledger', queueUrl: '', deadLetterQueueUrl: '' }
+    const names = { ...sound.names, consumers: declared.map((one) => ({ ...consumer, ...one })) }
+    const findings = checkDeployment({ ...sound, names, ...verified(passDays, withTable(load(rate * 21 * 86_400))) })
+    expect(findings).toMatchObject(
+      advice === undefined ? [] : [{ advice: true, wrong: expect.stringContaining(advice) }],
+    )
+    expect(JSON.stringify(findings)).not.toMatch(/keepRelayed|fewer days/)
+  })
+
   const standard = withShop({
     queue: queue('shop.fifo', { redrive, fifo: false }),
     deadLetterQueue: queue('shop-dead.fifo', { fifo: false }),
@@ -463,12 +486,6 @@ describe('for customized deployments, `doctor`', () => {
       'advice',
       /QueueFilling/,
       { alarms: sound.alarms.slice(0, -1) },
-    ],
-    [
-      'gives advice if the outbox table is too large for the scheduled `verify`',
-      'advice',
-      /more than the verifier reads/,
-      verified(undefined, withTable(load(210 * 21 * 86_400))),
     ],
     [
       'gives advice if the outbox table has little read capacity for the scheduled `verify`',
