@@ -25,6 +25,7 @@ const PARTS: Readonly<Record<string, () => Promise<Part>>> = {
   'rate-limit': async () => (await import('./simulated/rate-limit.ts')).measureRateLimit,
   listing: async () => (await import('./listing.ts')).measureListing,
   verify: async () => (await import('./verify.ts')).measureVerify,
+  tools: async () => (await import('./tools/tools.ts')).measureTools,
   volume: async () => (await import('./simulated/volume.ts')).measureVolume,
   'end-to-end': async () => (await import('./end-to-end.ts')).measureEndToEnd,
   growth: async () => (await import('./growth.ts')).measureGrowth,
