@@ -108,7 +108,7 @@ export const HANDLER_FAULTS = {
   waits: 0.006,
   /** Takes most of its function's time. */
   slow: 0.003,
-  /** Never returns in its first attempt. */
+  /** Never returns in its first attempt. If a worker waits for it, it throws after a lease and a half. */
   hangs: 0.001,
   /** Blocks the event loop beyond the time limits in its first attempt. */
   blocks: 0.002,

@@ -66,9 +66,11 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
       onDeadLetter === 'hold' && group !== undefined && inShard('d#').some((dead) => dead.group === group)
     const ready = () => inShard('w#').filter(({ group }) => !isHeld(group))
     const settle = async (): Promise<void> => {
-      const hung = written.filter(({ fate }) => fate === 'hangs').length
-      if (!(await site.until(() => ready().length === 0, (10 + 2 * hung) * MINUTE)))
-        violation(`stuck: ${ready().map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
+      const hung = written.filter(({ fate }) => fate === 'hangs')
+      // A worker waits ten leases of 30 s for the handler of an event in a group.
+      const minutes = hung.reduce((sum, { group }) => sum + (group === undefined ? 2 : 6), 10)
+      if (!(await site.until(() => ready().length === 0, minutes * MINUTE)))
+        violation(`stuck: ${ready().map(({ name }) => name)} beside ${hung.length} hung, ${backlogs} backlogs`)
       await site.pass(5000)
     }
     await settle()

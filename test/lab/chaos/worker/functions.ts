@@ -157,7 +157,7 @@ async function run(processContext: ProcessContext, call: Call): Promise<void> {
       else processContext.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
     })
   try {
-    await injectHandlerFault(processContext, handlerFault, ctx.attempt)
+    await injectHandlerFault(processContext, handlerFault, call)
     const work = COMMITTING.has(handler) ? commitEffect(processContext, call) : actOutside(processContext, call)
     // A denied commit uses up an attempt, even if the handler swallows it.
     work.catch((error: unknown) => {
@@ -177,14 +177,18 @@ async function run(processContext: ProcessContext, call: Call): Promise<void> {
 async function injectHandlerFault(
   { trueClock, isFixed, scale }: ProcessContext,
   handlerFault: EventData['handlerFault'],
-  attempt: number,
+  { event, ctx: { attempt } }: Call,
 ): Promise<void> {
   const { kind, times = 0 } = handlerFault ?? {}
   if (kind === 'fails' && attempt <= times) throw new Error(`fails for now: ${SECRET}`)
   if ((kind === 'poison' || kind === 'worn') && !isFixed()) throw new Error(`fails until it is fixed: ${SECRET}`)
   if (kind === 'permanent' && !isFixed()) throw permanentError(`refused until it is fixed: ${SECRET}`)
   if (kind === 'slow') await trueClock.sleep(FUNCTION_MS * 0.6)
-  if (kind === 'hangs' && attempt === 1) await new Promise(() => {})
+  if (kind === 'hangs' && attempt === 1) {
+    const isAwaited = event.source === WORKER_SOURCE && event.group !== undefined
+    await (isAwaited ? trueClock.sleep(FUNCTION_MS * 1.5) : new Promise(() => {}))
+    throw new Error('its call has failed after its lease')
+  }
   if (kind === 'blocks' && attempt === 1) {
     // Its neighbors start first.
     await trueClock.sleep(FUNCTION_MS / 60)
