@@ -13,6 +13,7 @@ export type EntryPage = {
 const WRITE = '[Write events](../guides/write-events.md)'
 const HANDLE = '[Handle events](../guides/handle-events.md)'
 const DEPLOY = '[Deploy](../guides/deploy.md)'
+const EDITS = '[Ready-made edits](../guides/without-cdk.md#ready-made-edits)'
 const ROUTES = '[Destinations](../guides/destinations.md)'
 const TEST = '[Test your app](../guides/testing.md)'
 const OWN = '[Create the resources yourself](own-resources.md)'
@@ -59,6 +60,16 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['AddConsumerProps', 'the options of `addConsumer`', DEPLOY],
       ['OutboxConsumer', 'deploys a consumer in another stack', '[Cross-stack setups](../guides/several-stacks.md)'],
       ['OutboxRoute', 'sends events to a queue, a topic or an event bus of your own', ROUTES],
+    ],
+  },
+  {
+    file: 'template.md',
+    title: 'Edits of the template',
+    entries: ['template'],
+    first: [
+      ['alarmTopic', 'sends the alarms to a topic that you already have', EDITS],
+      ['encryptionKey', 'encrypts the tables, queues and logs with your KMS key', EDITS],
+      ['vpc', 'runs the generated functions in your VPC', EDITS],
     ],
   },
   {

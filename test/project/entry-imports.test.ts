@@ -44,6 +44,7 @@ it('each entry loads only the packages that it was released with', () => {
     functions: [...POWERTOOLS, DYNAMODB, EVENT_BRIDGE, SQS, '@middy/core'],
     middy: POWERTOOLS,
     cdk: ['aws-cdk-lib', 'constructs'],
+    template: [],
   })
 })
 

@@ -10,6 +10,7 @@ import { type Import, readImports } from '../support/tooling/imports.ts'
 const LAYERS = [
   'src/base',
   'src/deployment',
+  'src/template',
   'src/aws',
   'src/event',
   'src/message',

@@ -1,4 +1,4 @@
-import { type Resource, SECURITY_SETTINGS, type Template } from './cloudformation.ts'
+import { type Resource, SECURITY_SETTINGS, type Template } from '../../template/cloudformation.ts'
 
 /** A value that JSON lacks, as text: alone, or within a name or an ARN. A sentence may contain such a word. */
 const UNSET = /(?<=^|^\S*[:/_-])(undefined|NaN)(?=$|[:/._-]\S*$)/

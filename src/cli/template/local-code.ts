@@ -1,4 +1,4 @@
-import type { Resource, Template } from './cloudformation.ts'
+import type { Resource, Template } from '../../template/cloudformation.ts'
 
 /**
  * CloudFormation needs a value for each parameter, even if SAM has replaced all its uses. S3 reserves the prefix

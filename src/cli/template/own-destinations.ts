@@ -7,7 +7,7 @@ import {
   type NamedDestination,
   parameterOf,
 } from '../../destination/publishers/written-routes.ts'
-import type { Resource, Template } from './cloudformation.ts'
+import type { Resource, Template } from '../../template/cloudformation.ts'
 import { placeholder } from './joined-json.ts'
 import type { PolicyDocument } from './repeat-policies.ts'
 

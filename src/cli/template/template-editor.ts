@@ -1,5 +1,5 @@
 /* The child program that applies the file of `--edit` to a template. */
-import type { Template } from './cloudformation.ts'
+import type { Template } from '../../template/cloudformation.ts'
 
 export type EditRequest = { readonly template: Template }
 export type EditAnswer = { readonly json: string } | { readonly error: string; readonly stack?: string }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Template } from '../../../src/cli/template/cloudformation.ts'
+import type { Template } from '../../../src/template/cloudformation.ts'
 import { readCommands } from '../../support/project/pages.ts'
 import { follow, writeFiles } from './pages.ts'
 import { resourceId, resourceIds } from './sample.ts'
@@ -10,7 +10,6 @@ import { failOnce, LINT, PAGE, STACK } from './template.ts'
 
 /* These steps continue in the folder where `deployTemplate` has deployed the stack and the functions. */
 
-const COPY = 'cp ../../node_modules/dynamodb-outbox/examples/template-edits.mjs .'
 const MAIL = `import { on } from 'dynamodb-outbox/consumer'
 export const mail = { name: 'mail', handlers: [on('order.shipped', 'send', async () => {})] }`
 const WITH_MAIL = { '--own-functions': 'src/mail.ts --own-functions' }
@@ -68,7 +67,6 @@ export async function deployRestoredTables(folder: string): Promise<void> {
   }
   const table = await restore('OutboxTable')
   const ledger = await restore('OutboxShippingLedger')
-  await type(COPY, folder)
   await writeFiles('docs/operate/restore.md#without-cdk', folder)
   const path = join(folder, 'outbox-edit.mjs')
   const others = `template.Resources.OutboxSweeperD9EF836C.Properties.MemorySize = 512
@@ -79,8 +77,10 @@ export async function deployRestoredTables(folder: string): Promise<void> {
     .replace('<stream ARN>', table.LatestStreamArn)
   await writeFile(path, edit)
   // This edit drops the permissions boundary on purpose.
-  await rm(join(folder, 'infra/template.json'))
-  await repeat(`${PAGE}#customize-the-template`, folder, WITH_MAIL)
+  await repeat(`${PAGE}#customize-the-template`, folder, {
+    ...WITH_MAIL,
+    '--yes': '--yes --accept-loss PermissionsBoundary',
+  })
   await type(LINT, folder)
   await repeat(`${PAGE}#the-stack`, folder)
   await repeat(`${PAGE}#serverless-framework`, folder)
@@ -94,6 +94,7 @@ export async function deployRestoredTables(folder: string): Promise<void> {
 }
 
 const CALLS = [
+  `edits.alarmTopic(template, 'arn:aws:sns:us-east-1:111111111111:on-call')`,
   `template.Parameters.KeyArn = { Type: 'String' }; edits.encryptionKey(template, { Ref: 'KeyArn' })`,
   `edits.vpc(template, { subnetIds: ['subnet-0123abcd'], securityGroupIds: ['sg-0123abcd'] })`,
   'edits.reservedConcurrency(template, 40)',
@@ -102,9 +103,8 @@ const CALLS = [
 ]
 
 export async function lintShippedEdits(folder: string): Promise<void> {
-  await type(COPY, folder)
   for (const [n, call] of [...CALLS, CALLS.join('; ')].entries()) {
-    const edit = `import * as edits from './template-edits.mjs'\nexport default (template) => { ${call} }`
+    const edit = `import * as edits from 'dynamodb-outbox/template'\nexport default (template) => { ${call} }`
     await writeFile(join(folder, 'linted.mjs'), edit)
     await type(`npx dynamodb-outbox template --edit linted.mjs --out linted/${n}`, folder)
   }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { Template } from 'aws-cdk-lib/assertions'
@@ -17,6 +17,7 @@ import {
 import { runCommand } from '../../../support/command-line.ts'
 import { gapsIn } from '../../../support/gaps.ts'
 import { upTo } from '../../../support/up-to.ts'
+import { flagsIn } from './edit-kit.ts'
 
 const SERVICES = ['payment', 'shipping', 'mail'].map((name) => `examples/three-services/${name}.ts`)
 
@@ -160,17 +161,27 @@ it("`template --keep` preserves an existing consumer's CloudFormation resources 
   expect(await refusal(files, target)).toMatch(/lacks .*OutboxConsumerLedger.* is the deployed one.* --keep/)
 })
 
-it('`template` refuses a forgotten consumer each time, until the previous template is deleted', async () => {
+it('`template` refuses a forgotten consumer each time, and accepts only the loss that is named', async () => {
   const file = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
-  const files = [await file('payment'), await file('shipping')]
-  const { target } = await write(files)
-  expect(await refusal(files.slice(1), target)).toContain(`delete ${join(target, 'template.json')} and run this again`)
-  expect(await refusal(files.slice(1), target)).toMatch(
-    /lacks .*OutboxPaymentQueue.* leave out a file, or change the name/,
-  )
+  const [payment, late, shipping] = await Promise.all([file('payment'), file('payment-late'), file('shipping')])
+  const { target } = await write([payment, late, shipping])
+  const accepted = ['--accept-loss', 'payment']
 
-  await rm(join(target, 'template.json'))
-  expect(JSON.stringify((await write(files.slice(1), target)).resources)).not.toContain('Payment')
+  expect(await refusal([late, shipping], target)).toMatch(
+    /lacks .*OutboxPaymentQueue.* leave out a file, or change the name.* its flag: --accept-loss payment ?$/,
+  )
+  const forgotten = await refusal([shipping, ...accepted], target)
+  expect(forgotten).toMatch(/lacks .*OutboxPaymentLateQueue.* its flag: --accept-loss payment-late ?$/)
+  expect(forgotten).not.toContain('OutboxPaymentQueue')
+
+  const ids = Object.keys((await write([late, shipping, ...accepted], target)).resources)
+  expect(ids.filter((id) => /^OutboxPayment(Late)?Queue\w{8}$/.test(id))).toEqual(['OutboxPaymentLateQueueA552E2B3'])
+})
+
+it('`template` refuses to accept a loss that the new template does not have', async () => {
+  const file = await source('mail.mjs', `export default ${options('mail')}`)
+  const { target } = await write([file])
+  expect(await refusal([file, '--accept-loss', 'mail'], target)).toContain('so leave out --accept-loss mail')
 })
 
 it("`template` restores the deployed resources when you follow its advice about a consumer's ids", async () => {
@@ -224,11 +235,13 @@ it.each<[string, (json: string) => string]>([
   ['the route that ignores b', withRoute({ type: ['a', 'b'], to: [] })],
   ['your changes to the routes in OUTBOX_ROUTES', (json) => json.replace('ROUTES":{"Fn::Join', 'ROUTES":{"Fn::Sub')],
   ['your PermissionsBoundary', (json) => json.replace('"AssumeRolePolicyDocument"', '"PermissionsBoundary":"arn",$&')],
-])('`template` refuses to drop %s', async (change, edit) => {
+])('`template` refuses to drop %s, until you accept that', async (change, edit) => {
   const file = await source('mail.mjs', `export default ${options('mail')}`)
   const { target, resources } = await write([file])
   await writeFile(join(target, 'template.json'), edit(JSON.stringify({ Resources: resources })))
-  expect(await refusal([file], target)).toContain(`The new template lacks ${change}. If you still`)
+  const message = await refusal([file], target)
+  expect(message).toContain(`The new template lacks ${change}. If you still`)
+  await write([file, ...flagsIn(message)], target)
 })
 
 it('`template` does not warn about routes that change with the handlers', async () => {

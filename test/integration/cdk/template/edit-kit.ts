@@ -2,10 +2,10 @@ import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, inject } from 'vitest'
-import type { Template } from '../../../../src/cli/template/cloudformation.ts'
+import type { Template } from '../../../../src/template/cloudformation.ts'
 import { runCommand } from '../../../support/command-line.ts'
 
-const SHIPPED = pathToFileURL(join(import.meta.dirname, '../../../../examples/template-edits.mjs'))
+const SHIPPED = pathToFileURL(join(import.meta.dirname, '../../../../src/template/index.ts'))
 
 /** The text of an edit that has `body` on line 4. */
 export const editWith = (body: string): string => `import * as edits from '${SHIPPED}'
@@ -13,6 +13,10 @@ export default async function (template, propertiesOf) {
   const { Resources } = template, relay = Resources.OutboxRelay5EB66629.Properties, table = Resources.OutboxTableF17138FA.Properties
   ${body}
 }`
+
+/** The arguments with which a refusal says that its losses are accepted. */
+export const flagsIn = (refusal: string): string[] =>
+  Array.from(refusal.matchAll(/--accept-loss\s+([^\s,]+)/g), ([, name = '']) => ['--accept-loss', name]).flat()
 
 /** A folder in which to run `template` repeatedly. */
 export async function openProject() {

@@ -143,7 +143,7 @@ describe('a refusal leaves the previous files as they were', () => {
     expect(await refusal('', '--edit', 'other.mjs')).toContain('--edit takes one file')
     expect(await refusal(undefined, '--edit', '')).toContain('There is no file ""')
     expect(await refusal(undefined, '--edit', await project.file('patch.json', '{}'))).toContain('an .mjs file')
-    expect(await refusal(undefined, '--edit', 'examples/template-edits.mjs')).toContain('default export must be')
+    expect(await refusal(undefined, '--edit', 'src/template/index.ts')).toContain('default export must be')
   })
 })
 

@@ -277,6 +277,17 @@ describe.each([
     expect(await rerun(changed({ name }))).toMatchObject({ code: 2, err })
   })
 
+  it('accepts the named loss of a destination, but not that of a forgotten consumer beside it', async () => {
+    const { target } = await write(routes, [mail])
+    const others = [{ type: 'job.added', to: [{ kind: 'sqs', name: 'jobs.fifo' }] }]
+    const flag = ['--accept-loss', 'visits']
+
+    const { code, err } = await run(others, flag, target)
+    expect(code).toBe(2)
+    expect(err.match(/The new template.*/g)).toEqual([expect.stringContaining('OutboxSendMailLedger')])
+    expect(await run(others, [mail, ...flag], target)).toMatchObject({ code: 0 })
+  })
+
   it('refuses a run without the flag', async () => {
     const err = expect.stringMatching(/destination visits.* leave out --routes/)
     expect(await rerun(undefined)).toMatchObject({ code: 2, err })

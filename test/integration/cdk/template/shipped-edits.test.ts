@@ -6,17 +6,19 @@ import { Key } from 'aws-cdk-lib/aws-kms'
 import { beforeAll, describe, expect, inject, it } from 'vitest'
 import type { TransactionalOutboxProps } from '../../../../cdk/outbox/outbox-props.ts'
 import { TemplateStack } from '../../../../cdk/template/template-stack.ts'
-import type { Template } from '../../../../src/cli/template/cloudformation.ts'
 import { withoutFunction } from '../../../../src/cli/template/own-functions.ts'
+import type { Template } from '../../../../src/template/cloudformation.ts'
 import { ensureTemplates } from '../../../support/cdk/cdk.ts'
 import { upTo } from '../../../support/up-to.ts'
-import { openProject } from './edit-kit.ts'
+import { flagsIn, openProject } from './edit-kit.ts'
 
 beforeAll(() => ensureTemplates())
 
 const REGION = 'eu-west-2'
 const KEY = `arn:aws:kms:${REGION}:111111111111:key/1234abcd-12ab-34cd-56ef-1234567890ab`
 const TABLES = `arn:aws:dynamodb:${REGION}:111111111111:table`
+const TOPIC = `arn:aws:sns:${REGION}:111111111111:on-call`
+const TO_TOPIC = `edits.alarmTopic(template, '${TOPIC}')`
 const WITH_KEY = `edits.encryptionKey(template, '${KEY}')`
 const IN_VPC = `edits.vpc(template, { subnetIds: ['subnet-1'], securityGroupIds: ['sg-1'] })`
 const RESTORE_TABLE = `edits.restore(template, 'OutboxTableF17138FA', { tableArn: '${TABLES}/events', streamArn: '${TABLES}/events/stream/1' })`
@@ -286,6 +288,46 @@ it('restored tables replace every use of the damaged ones, and dropping such an 
   expect(err).not.toContain('The new template')
   const dropped = await run(RESTORE_TABLE, ...flags)
   expect(dropped).toMatchObject({ code: 2, err: expect.stringContaining('uses OutboxConsumerLedger5EE5C903 again') })
+  await generate(RESTORE_TABLE, ...flags, ...flagsIn(dropped.err))
+})
+
+it.each([
+  ['an edit', undefined, 'edit.mjs'],
+  ['a table under its name', `table.TableName = 'events'`, 'OutboxTableF17138FA'],
+])('the loss of %s is accepted by the name that the refusal prints', async (_, edit, name) => {
+  const { generate, run } = await openProject()
+  await generate('relay.MemorySize = 1024')
+  const flags = flagsIn((await run(edit)).err)
+  expect(flags).toEqual(['--accept-loss', name])
+  await generate(edit, ...flags)
+})
+
+describe('alarmTopic', () => {
+  it.each([
+    [TO_TOPIC, TOPIC],
+    [`template.Parameters.Pager = { Type: 'String' }; edits.alarmTopic(template, { Ref: 'Pager' })`, { Ref: 'Pager' }],
+  ])('replaces the generated topic in each action and in the output: %s', async (edit, arn) => {
+    const { generate, consumers } = await openProject()
+    const files = await consumers(['mail', 'shipping'])
+    const plain = (await generate(undefined, files)).template
+    const { Alarms04B5A0BF: generated, ...others } = plain.Resources
+    expect(generated?.Type).toBe('AWS::SNS::Topic')
+    expect(JSON.stringify(others)).toContain('"OKActions":[{"Ref":"Alarms04B5A0BF"}]')
+
+    const { Resources, Outputs } = (await generate(edit, files)).template
+    expect(JSON.stringify([Resources, Outputs])).toBe(
+      JSON.stringify([others, plain.Outputs]).replaceAll('{"Ref":"Alarms04B5A0BF"}', JSON.stringify(arn)),
+    )
+  })
+
+  it('leaves a topic policy of your own with the generated topic', async () => {
+    const Policy = { Type: 'AWS::SNS::TopicPolicy', Properties: { Topics: [{ Ref: 'Alarms04B5A0BF' }] } }
+    const { template } = await (await openProject()).generate(
+      `Resources.Policy = ${JSON.stringify(Policy)}; ${TO_TOPIC}`,
+    )
+    expect(template.Resources).toMatchObject({ Policy, Alarms04B5A0BF: { Type: 'AWS::SNS::Topic' } })
+    expect(JSON.stringify(template).match(/Alarms04B5A0BF/g)).toHaveLength(2)
+  })
 })
 
 it("a restore also redirects the references in the user's own resources", async () => {
@@ -304,6 +346,11 @@ it("a restore also redirects the references in the user's own resources", async 
 })
 
 it.each([
+  [`edits.alarmTopic(template, 'on-call')`, 'alarmTopic needs the ARN'],
+  [TO_TOPIC.replace('on-call', 'on-call.fifo'), 'a standard SNS topic'],
+  [`${TO_TOPIC}; ${TO_TOPIC}`, 'only once'],
+  ['edits.vpc(template)', 'vpc needs'],
+  ['delete Resources.OutboxSweeperD9EF836C; edits.reservedConcurrency(template, 40)', 'has no OutboxSweeperD9EF836C'],
   [`edits.encryptionKey(template, 'alias/shop')`, 'encryptionKey needs the ARN'],
   [`edits.vpc(template, { subnetIds: 'subnet-1,subnet-2', securityGroupIds: ['sg-1'] })`, 'vpc needs'],
   ['edits.reservedConcurrency(template, 9)', 'at least 10'],

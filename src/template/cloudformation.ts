@@ -1,4 +1,4 @@
-/* The parts of a CloudFormation template that the `template` command reads or changes. */
+/* The parts of a CloudFormation template that the `template` command and its edits read or change. */
 
 /** The key in a template's `Metadata` that names the file of `--edit`. */
 export const EDITED_BY = 'DynamodbOutboxEdit'
@@ -16,10 +16,14 @@ export type Resource = {
   Type: string
   Properties: Record<string, unknown>
   DependsOn?: readonly string[]
+  DeletionPolicy?: string
+  UpdateReplacePolicy?: string
+  Condition?: string
   Metadata?: object
 }
 export type Output = { readonly Description: string; readonly Value: unknown; readonly Export?: unknown }
 
+/** A CloudFormation template, as the file of `--edit` gets it. @opaque */
 export type Template = {
   Description: string
   Metadata?: Record<string, unknown>
