@@ -22,7 +22,10 @@ export type DocumentClient = Pick<DynamoDBClient, 'send'> & {
  */
 export type ClientChoice =
   | {
-      /** A `DynamoDBDocumentClient`. Your items have native values: `'text'`. Default: a new one. */
+      /**
+       * A `DynamoDBDocumentClient`. Your items have native values: `'text'`. Only `ctx.commit` also takes
+       * AttributeValues, `{ S: 'text' }`, unless you give it a `send`. Default: a new one.
+       */
       readonly documentClient?: DocumentClient
       readonly client?: never
     }
