@@ -11,8 +11,6 @@ import {
   readAttributeMapping,
 } from '../../event/attribute-mapping.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
-import { sha256 } from '../../event/event.ts'
-import { isName } from '../../event/validate.ts'
 import {
   checkDestinationName,
   type OutgoingMessage,
@@ -66,7 +64,7 @@ const OPTIONS = { client: true, queueUrl: true, name: true, body: true, attribut
 
 /**
  * Sends events to an SQS queue. A FIFO queue keeps each group in order. A standard queue does not, but uses SQS fair
- * queuing so that a busy group does not delay other groups.
+ * queuing for events with a group, so that a busy group does not delay the others.
  *
  * @example
  * import { SQSClient } from '@aws-sdk/client-sqs'
@@ -156,18 +154,14 @@ function faultOfData(body: string | undefined): string | undefined {
 
 /**
  * Returns the group and deduplication ids of a message. A FIFO queue orders messages by `MessageGroupId`. A standard
- * queue uses it only as the tenant id for fair queuing, where a separate tenant for each event would be useless. So on
- * a standard queue, an ungrouped event gets its source as `MessageGroupId`, instead of its id.
+ * queue uses it only for fair queuing, which costs extra. So there, an event without a group gets none.
  */
-function idsOf(message: OutgoingMessage, isOrdered: boolean): Ids {
-  const { groupId, deduplicationId, source = '' } = message
+function idsOf({ groupId, deduplicationId }: OutgoingMessage, isOrdered: boolean): Ids {
   if (isOrdered) return { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
 
-  const group = deduplicationId.startsWith(groupId) ? source : groupId
-  if (/^[!-~]{1,128}$/.test(group)) return { MessageGroupId: group }
-  // SQS rejects a `MessageGroupId` that has spaces or is too long, so hash it. Omit it if there is no valid source,
-  // which can happen if another program wrote the row.
-  return isName(group, 'source') ? { MessageGroupId: `h-${sha256(group)}` } : {}
+  // Without a group, `groupId` is the event's id. Only another program's id can look like `source/group` or its hash.
+  const hasGroup = /\/|^h-/.test(groupId) && !deduplicationId.startsWith(groupId)
+  return hasGroup ? { MessageGroupId: groupId } : {}
 }
 
 /** The error codes with which SQS may reject a whole `SendMessageBatch` request because of one bad entry. */

@@ -2,6 +2,7 @@ import type { SendMessageBatchCommandOutput, SendMessageBatchRequestEntry } from
 import { describe, expect, it } from 'vitest'
 import type { OutgoingMessage } from '../../../../src/destination/destinations.ts'
 import { createSqsPublisher } from '../../../../src/destination/publishers/sqs-publisher.ts'
+import { messageGroupId } from '../../../../src/table/row.ts'
 import { awsError } from '../../../support/faults/faults.ts'
 import { proves } from '../../../support/project/cases.ts'
 
@@ -132,32 +133,25 @@ describe('createSqsPublisher', () => {
     },
   )
 
-  it("uses the event's group or source as the MessageGroupId on a standard queue", async () => {
+  it('gives only an event with a group a MessageGroupId on a standard queue', async () => {
     const { publisher, inputs } = publisherWith(
       (entries) => ({ Successful: sent(entries) as never }),
       'https://sqs/1/orders',
     )
-    const alone = { ...message(1), groupId: 'd1', deduplicationId: 'd1-r2' }
-    // A row written by another program may have no source, or a source that is not a valid MessageGroupId.
-    await publisher.publish([message(0), { ...alone, source: 'shop' }, alone, { ...alone, source: 'größe 1' }])
+    const groupIds = ['shop/c-1', messageGroupId('shop/customer 1')]
+    const grouped = groupIds.map((groupId, n) => ({ ...message(n), groupId }))
+    const alone = [
+      { groupId: 'd1', deduplicationId: 'd1' },
+      { groupId: 'd1', deduplicationId: 'd1-r2' },
+      { groupId: 'd1', deduplicationId: 'the-hash-of-a-replay' },
+      { groupId: 'erp/17', deduplicationId: 'erp/17' },
+    ].map((ids, n) => ({ ...message(n), ...ids, source: 'shop' }))
+
+    await publisher.publish([...grouped, ...alone])
+
     const groups = inputs[0]?.Entries.map(({ MessageGroupId }) => MessageGroupId)
-    expect(groups).toEqual(['g/0#:', 'shop', undefined, undefined])
+    expect(groups).toEqual([...groupIds, ...alone.map(() => undefined)])
     expect(JSON.stringify(inputs)).not.toContain('MessageDeduplicationId')
-  })
-
-  it('hashes a source that is not a valid MessageGroupId, so that it stays one tenant of a standard queue', async () => {
-    const { publisher, inputs } = publisherWith(
-      (entries) => ({ Successful: sent(entries) as never }),
-      'https://sqs/1/orders',
-    )
-    const sources = ['Billing Service', 'Billing Service', 'Order Service', 's'.repeat(129)]
-
-    await publisher.publish(sources.map((source, n) => ({ ...message(n), groupId: `d${n}`, source })))
-
-    const groups = inputs[0]?.Entries.map(({ MessageGroupId }) => MessageGroupId) ?? []
-    expect(groups).toEqual(sources.map(() => expect.stringMatching(/^h-[!-~]{1,126}$/)))
-    expect(groups[0]).toBe(groups[1])
-    expect(new Set(groups).size).toBe(3)
   })
 
   it('sends replay metadata in a single message attribute', proves('few-attributes'), async () => {
