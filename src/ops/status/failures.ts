@@ -2,6 +2,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { failureKind } from '../failure-kind.ts'
 import { heldGroups } from '../holds/list-holds.ts'
 import type { PausableHold } from '../holds/release-advice.ts'
+import type { Notice } from '../notice.ts'
 import type { PauseState } from '../pause/pause.ts'
 import { isParkedForPause, PAUSED_REASON, waitsForPause, withPausedHeads, withPauses } from '../pause/paused-letters.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
@@ -10,7 +11,7 @@ import { type DeadLetter, readStoredLetters } from '../stored-messages/stored-le
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { type Unchecked, undefinedIfEmpty } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
-import { type IsDelayExpected, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
+import { type IsDelayExpected, type JudgedRetry, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
 
 /** Summarizes the events that a handler has not finished because something failed. Times are in epoch milliseconds. */
 export type HandlerStatus = {
@@ -40,7 +41,7 @@ export type HandlerStatus = {
    * The number of retrying or waiting events that have been unfinished for over a minute, or have failed three times.
    */
   readonly overdue: number
-  /** The number of retrying or waiting events whose next attempt did not start when it was due. */
+  /** The number of retrying or waiting events whose next attempt did not start when it was due, and that no recent pause has sent back. */
   readonly late: number
   /**
    * When the oldest retrying or waiting event began to fail or wait. If there is no such event, the time of the oldest
@@ -91,6 +92,7 @@ export async function readFailures(
   Failures & {
     readonly isDelayExpected: IsDelayExpected
     readonly waitingOf: GetWaitingEvents
+    readonly waitNotes: readonly Notice[]
     readonly lastLetterAt: number
     readonly items: readonly DeadItem[]
     readonly letters: readonly DeadLetter[]
@@ -132,6 +134,7 @@ export async function readFailures(
     items,
     letters,
     holds,
+    waitNotes: open.flatMap(({ notes }) => notes),
     isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
     ...omitUndefined({ planned: undefinedIfEmpty(planned) }),
@@ -180,7 +183,7 @@ function summarize(
     ...omitUndefined({ redriven: dead.filter(({ redriven }) => redriven).length || undefined }),
     parked: parked.length,
     overdue: retries.filter(({ isOverdue }) => isOverdue).length,
-    late: retries.filter(({ nextAt }) => now - nextAt > LATE_MS).length,
+    late: retries.filter(({ isLate }) => isLate).length,
     ...main,
     since: paused.reduce((first, { since }) => Math.min(first, since), main.since),
     ...(open.length > 0 && dead.length > 0 && { ofDead: mainFailure(dead, now) }),

@@ -3,9 +3,12 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { isClaimed, lastDue } from '../../ledger/format/state.ts'
 import { rowKey } from '../../table/row.ts'
+import type { Notice } from '../notice.ts'
+import { nextRunOf } from '../planned-waits.ts'
 import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import type { Unchecked } from '../unchecked.ts'
+import { readSentBack, sentBackNotes } from './after-pauses.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { FAILING_TOO_LONG_MS, isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, wasPostponed } from './open-events.ts'
 import { readOpenEvents } from './read-open-events.ts'
@@ -48,7 +51,7 @@ export type PlannedWaits = {
 }
 
 /** A retrying event. `isOverdue` is true once it has been failing long enough to need attention. */
-export type JudgedRetry = Retry & { readonly isOverdue: boolean }
+export type JudgedRetry = Retry & { readonly isOverdue: boolean; readonly isLate: boolean }
 
 /**
  * Tells whether an overdue outbox row of a worker is late for a harmless reason: its event, or another event in its
@@ -61,6 +64,7 @@ type RetriesAndWaits = {
   /** One summary for each handler and rate limit, with its events. */
   readonly planned: ReadonlyMap<PlannedWaits, readonly OpenEvent[]>
   readonly isDelayExpected: IsDelayExpected
+  readonly notes: readonly Notice[]
 }
 
 /** The unfinished events of one ledger. `capped` contains the handlers whose waiting events were only sampled. */
@@ -68,6 +72,8 @@ type OpenEventLists = {
   readonly waits: readonly OpenEvent[]
   readonly retries: readonly OpenEvent[]
   readonly capped: ReadonlySet<string>
+  /** The events that should have run by now. */
+  readonly late: ReadonlySet<OpenEvent>
 }
 
 /** An event is late if it has not run this long after it was due. */
@@ -83,16 +89,22 @@ export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchec
     unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
 
   const now = ledger.clock.now()
-  const listed = { waits: events.filter(isPlanned), retries: events.filter((event) => !isPlanned(event)), capped }
+  const missed = events.map((event) => ({ event, due: dueOf(event) })).filter(({ due }) => now - due > LATE_MS)
+  const sentBack = await readSentBack(ledger, missed)
+  const late = new Set(missed.map(({ event }) => event)).difference(sentBack)
+
+  const retries = events.filter((event) => !isPlanned(event))
+  const listed = { waits: events.filter(isPlanned), retries, capped, late }
   const backlogs = Map.groupBy(listed.waits, ({ entry, plan }) => JSON.stringify([entry.name, plan?.limit]))
   return {
-    retries: listed.retries.map((event) => judgeRetry(event, now)),
+    retries: retries.map((event) => ({ ...judgeRetry(event, now), isLate: late.has(event) })),
     planned: new Map(Array.from(backlogs.values(), (waits) => [summarize(waits, listed, now), waits])),
     isDelayExpected: explainsRows(listed),
+    notes: sentBackNotes(sentBack, now),
   }
 }
 
-function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
+function judgeRetry(event: OpenEvent, now: number): Omit<JudgedRetry, 'isLate'> {
   return {
     ...retryOf(event.entry, event.row),
     ...omitUndefined({ reason: event.error }),
@@ -116,11 +128,13 @@ function isOverdue({ entry, row, isPolled }: OpenEvent, now: number): boolean {
 }
 
 /**
- * Whether an event should have run by now. If its ledger row is claimed, both the lease and the due time must have
- * passed. The lease alone is not enough: after a crash, it can expire long before the rate limit allows the retry.
+ * When an event should run next. If the ledger row of a planned wait is claimed, both the lease and the due time must
+ * have passed. The lease alone is not enough: after a crash, it can expire long before the rate limit allows the retry.
  */
-function isLate({ row }: OpenEvent, now: number): boolean {
-  return now - Math.max(lastDue(row), isClaimed(row) ? row.lease : 0) > LATE_MS
+function dueOf(event: OpenEvent): number {
+  const { row } = event
+  if (!isPlanned(event)) return nextRunOf(row) ?? 0
+  return Math.max(lastDue(row), isClaimed(row) ? row.lease : 0)
 }
 
 const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
@@ -136,7 +150,7 @@ function summarize(waits: readonly OpenEvent[], listed: OpenEventLists, now: num
   return {
     name: entry.name,
     count: waits.length,
-    late: waits.filter((event) => isLate(event, now)).length,
+    late: waits.filter((event) => listed.late.has(event)).length,
     since: waits.reduce((first, one) => Math.min(first, one.entry.since), now),
     nextAt: dueTimes[0] ?? now,
     lastAt: dueTimes.at(-1) ?? now,
