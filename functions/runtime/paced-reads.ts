@@ -1,4 +1,9 @@
-import { type ConsumedCapacity, DescribeTableCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import {
+  type ConsumedCapacity,
+  DescribeTableCommand,
+  type DescribeTableOutput,
+  type DynamoDBClient,
+} from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../src/base/clock.ts'
 import { loadOf, paceOf } from '../../src/deployment/verifier-pace.ts'
 
@@ -41,23 +46,24 @@ const MAX_PAGES = 500_000
 export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): Promise<DynamoDBClient> {
   const { outboxTable, ledgerTables, clock, until } = options
   const paces = new Map<string, Pace>()
-  let outboxRows = 0
+  let outbox: Pick<DescribeTableOutput, 'Table'> | undefined
   for (const TableName of new Set([outboxTable, ...ledgerTables])) {
     // Ignore errors from `DescribeTable`. A real problem, such as a missing table, also makes the first read fail.
-    const { Table = {} } = await dynamo.send(new DescribeTableCommand({ TableName })).catch(() => ({ Table: {} }))
-    const load = loadOf(Table)
-    if (TableName === outboxTable) outboxRows = load.rows
+    const described = await dynamo.send(new DescribeTableCommand({ TableName })).catch(() => undefined)
+    const load = loadOf(described?.Table ?? {})
+    if (TableName === outboxTable) outbox = described
     const unitsASecond = paceOf(TableName === outboxTable ? 'outbox' : 'ledger', load)
     if (unitsASecond !== undefined) paces.set(TableName, { unitsASecond, paidAt: 0 })
   }
-  if (paces.size === 0) return dynamo
 
   const slowest = Math.min(...[...paces.values()].map(({ unitsASecond }) => unitsASecond))
-  const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, outboxRows / MAX_PAGES))
+  const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, loadOf(outbox?.Table ?? {}).rows / MAX_PAGES))
 
   const send = async (command: Command, ...rest: []): Promise<unknown> => {
     const input = command.input as ReadInput
-    if (input.Segment !== undefined) Object.assign(input, { Limit: pageRows })
+    // The scan plans its segments from the same description.
+    if (command instanceof DescribeTableCommand && input.TableName === outboxTable && outbox) return outbox
+    if (paces.size > 0 && input.Segment !== undefined) Object.assign(input, { Limit: pageRows })
     const pace = paces.get(input.TableName ?? Object.keys(input.RequestItems ?? {})[0] ?? '')
     if (pace === undefined || input.UpdateExpression !== undefined) return dynamo.send(command, ...rest)
 

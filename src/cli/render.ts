@@ -2,7 +2,7 @@ import Table from 'cli-table3'
 import stringWidth from 'string-width'
 import wrapAnsi from 'wrap-ansi'
 import { chunksOf } from '../base/chunks.ts'
-import { isTinyScan, scanText } from '../ops/format.ts'
+import { durationText, isTinyScan, scanText } from '../ops/format.ts'
 import { escapeBidi, printable } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import type { Io } from './io.ts'
@@ -185,7 +185,7 @@ function asBlock(text: string): string {
  */
 export function consentToScan(io: Io): (estimate: ScanEstimate) => boolean {
   return (estimate) => {
-    if (!isTinyScan(estimate)) io.err(`Reading the whole table: ${scanText(estimate)}.\n`)
+    if (!isTinyScan(estimate)) io.err(`Reading the whole table: ${scanText(estimate)}.${durationText(estimate)}\n`)
     return !io.signal.aborted
   }
 }

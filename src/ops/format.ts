@@ -51,6 +51,45 @@ export function scanText({ rows, bytes, readUnits }: Readonly<Record<'rows' | 'b
   return `about ${pluralize(rows, 'row')}, ${size(bytes)}, ${pluralize(readUnits, 'read unit')}`
 }
 
+/** Says how long a scan takes, as a sentence with a leading space. Empty if that is under a minute. */
+export function durationText({ seconds }: { readonly seconds?: Readonly<Record<'min' | 'max', number>> }): string {
+  if (seconds === undefined || seconds.max < 60) return ''
+  const { min, max } = seconds
+  if (max < 1.25 * min) return ` That takes about ${roughDuration(max * 1000)}.`
+  return ` That takes about ${roughDuration(min * 1000)}, and up to ${roughDuration(max * 1000)} if it selects many events.`
+}
+
+/** Rounds an estimate up to whole minutes, or to ten seconds in its last minute. */
+function roughDuration(ms: number): string {
+  const step = ms > 60_000 ? 60_000 : 10_000
+  return formatDuration(Math.ceil(ms / step) * step)
+}
+
+/** How far a scan has come, from 0 to 1, at a time in epoch milliseconds. */
+type ScanMoment = { readonly share: number; readonly at: number }
+
+/** Before this, the speed of a scan says too little. */
+const FIRST_ESTIMATE_MS = 3000
+
+/**
+ * Returns a function that describes the progress of a scan, such as `12% of this scan, about 18 min left`. It
+ * estimates the rest from the speed so far. A resumed scan starts midway, and a command may scan twice.
+ */
+export function watchTimeLeft(): (now: ScanMoment) => string {
+  let first: ScanMoment | undefined
+  let lastShare = 0
+
+  return ({ share, at }) => {
+    if (first === undefined || share < lastShare) first = { share, at }
+    lastShare = share
+
+    const done = `${Math.floor(100 * share)}% of this scan`
+    const elapsed = at - first.at
+    if (elapsed < FIRST_ESTIMATE_MS || share === first.share || share === 1) return done
+    return `${done}, about ${roughDuration((elapsed * (1 - share)) / (share - first.share))} left`
+  }
+}
+
 function size(bytes: number): string {
   const megabytes = bytes / 1024 ** 2
   return megabytes < 1

@@ -1,12 +1,13 @@
 import { omitUndefined } from '../../base/members.ts'
 import { pluralize } from '../../base/words.ts'
-import { isSmallTable } from '../../ops/find/search.ts'
-import { formatTime, scanText } from '../../ops/format.ts'
+import { durationText, formatDuration, formatTime, scanText } from '../../ops/format.ts'
+import { PER_SECOND } from '../../ops/pace.ts'
 import type { DiscardedEvent } from '../../ops/replay/find-missing.ts'
 import type { ReplayOptions } from '../../ops/replay/replay.ts'
 import { isKept, type ObservedSummary } from '../../ops/replay/replay-summary.ts'
 import { WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
+import { isSmallTable } from '../../ops/store/scan-plan.ts'
 import { addYes, type Block, finalReport, notChecked, verbatim } from '../report.ts'
 import { describeNotSent, describePlanned, KEPT, nameOfReason } from './render-replayed.ts'
 import { adviseOnDiscarded } from './send-discarded.ts'
@@ -79,12 +80,14 @@ export function describeReplay(
   })
 }
 
-function describePlan(estimate: ScanEstimate, { missing }: ReplayOptions): Block {
+function describePlan(estimate: ScanEstimate, { missing, perSecond = PER_SECOND.default }: ReplayOptions): Block {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
   return [
     'Nothing was read yet, and nothing changed.',
     !isSmallTable(estimate) &&
       `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. This assumes that all rows are selected. DynamoDB updates the size of a table only every six hours.`,
+    estimate.seconds !== undefined &&
+      `--scan reads it once.${durationText(estimate)} Sending takes about ${formatDuration(1e8 / perSecond)} for 100,000 events.`,
   ]
 }
 

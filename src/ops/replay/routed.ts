@@ -12,11 +12,15 @@ import type { Relays } from './warnings/read-relays.ts'
 export function isRouted(row: DeliveredRow, consumer: WiredConsumer, { all, region }: Relays): boolean {
   const routes = all.filter((relay) => relay.region === (region ?? relay.region)).flatMap((relay) => relay.routes ?? [])
   const homes = [consumer, ...(consumer.namesakes ?? [])]
-  const wasSentHere = homes.some(({ queueUrls }) =>
-    queueUrls.some((url) => row.sent?.to.includes(queueHash(url, row.region))),
-  )
-  if (routes.length === 0 || wasSentHere) return true
+  if (routes.length === 0 || wasSentTo(row, consumer)) return true
 
   const matching = matchingRoutes({ source: row.source ?? '', type: identityOf(row).type }, routes)
   return matching.flatMap(({ to }) => to).some((one) => mayForward(one) || homes.some((home) => leadsTo(one, home)))
+}
+
+/** Whether the relay has sent an event straight to the queue of the consumer, or of a namesake. */
+export function wasSentTo(row: DeliveredRow, consumer: WiredConsumer): boolean {
+  return [consumer, ...(consumer.namesakes ?? [])].some(({ queueUrls }) =>
+    queueUrls.some((url) => row.sent?.to.includes(queueHash(url, row.region))),
+  )
 }

@@ -5,12 +5,14 @@ import type { HistoryEntry } from '../../table/history.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { acceptLoss } from './accept.ts'
 import type { Loss, VerifyContext } from './context.ts'
+import { wasSentBefore } from './deliveries.ts'
 import { readWholeState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 import {
   addGaps,
   type CountedLosses,
   collectLosses,
+  countsNotFound,
   countsToCarryOver,
   createLossFinder,
   isSameKind,
@@ -36,8 +38,8 @@ export type EarlierLosses = {
    * their outbox rows have expired.
    */
   readonly rest: () => Promise<RecordedLosses>
-  /** One note for each consumer that has recorded losses, but that this `verify` call does not check. */
-  readonly notes: readonly string[]
+  /** Call this after a complete scan. One note for each consumer with recorded losses that this call does not check. */
+  readonly notes: () => readonly string[]
   /**
    * Implements `verify --accept` for the lost events that the daily verifier has recorded: marks them as accepted, and
    * removes them from the verifier's state. Call this last, after this `verify` call has finished its own scan.
@@ -60,25 +62,38 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
   const found = noLosses()
   const again = new Set<RecordedLoss>()
   const isOwn = (loss: RecordedLoss | CountedLosses): boolean => isInScope(check, state, loss)
-  const others = Map.groupBy(
-    [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
-    ({ consumer }) => consumer,
-  )
+  const others = [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss))
   const wasLost = createLossFinder(check, state.losses)
+
+  const { period } = check
+  const unseen = (): readonly RecordedLoss[] => state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss))
+  const isBefore = ({ sentAt = 0 }: RecordedLoss): boolean => wasSentBefore(sentAt, period?.from)
+  // A count does not say when its events were sent. Those of the period are the ones that the scan has found again.
+  const beforePeriod = (): readonly (RecordedLoss | CountedLosses)[] =>
+    period === undefined
+      ? []
+      : [...unseen().filter(isBefore), ...countsNotFound(check, state.losses, found).filter(isOwn)]
 
   return {
     ...(state.losses.listed.length > 0 && { wasLost }),
-    notes: [...others].map(([consumer, some]) => {
-      const amount = some.reduce((sum, one) => sum + ('count' in one ? one.count : 1), 0)
-      return `The verifier has found ${pluralize(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
-    }),
+    notes: () =>
+      Array.from(
+        Map.groupBy([...others, ...beforePeriod()], ({ consumer }) => consumer),
+        ([consumer, some]) => {
+          const amount = some.reduce((sum, one) => sum + ('count' in one ? one.count : 1), 0)
+          return `The verifier has found ${pluralize(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
+        },
+      ),
     note: collectLosses(check, state.losses, found, again),
     noteGaps: (gaps) => addGaps(found.counted, gaps),
     dropGaps: (repaired) => dropCounts(check, repaired),
     rest: async () => {
-      const unseen = state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss))
-      const { open } = await recheckLosses(check, unseen)
-      return { listed: open, counted: countsToCarryOver(check, state.losses, found, false).filter(isOwn) }
+      const { open } = await recheckLosses(
+        check,
+        unseen().filter((loss) => !isBefore(loss)),
+      )
+      const counted = period === undefined ? countsToCarryOver(check, state.losses, found, false) : []
+      return { listed: open, counted: counted.filter(isOwn) }
     },
     accept: (act) => acceptStored(check, state.losses, act),
   }

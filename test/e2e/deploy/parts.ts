@@ -9,7 +9,8 @@ const SHOP = [stacks('Shop'), table('shop'), logGroups('place-order'), logGroups
 /** The parts that can run alone, with everything that they create. Tables and logs come after the stacks that use them. */
 export const PARTS = {
   assumptions: {
-    about: 'every shape of PartiQL that the product sends. It needs two tables, and no CDK',
+    about:
+      'every shape of PartiQL that the product sends, and the filters of its scans. It needs two tables, and no CDK',
     creates: Object.values(CHECK_TABLES).map(table),
   },
   'first-pages': { about: 'README and docs/start/get-started.md', creates: SHOP },

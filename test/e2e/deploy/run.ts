@@ -29,6 +29,7 @@ import { renderReport } from './report.ts'
 import { deliverOften, deployRetries, measureExits, neverSettle, throttleBurst } from './retries.ts'
 import { createNestedWithSam, deployNestedRoutes } from './routes.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
+import { checkScans } from './scan-assumptions.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
 import { deployTemplate } from './template.ts'
@@ -155,6 +156,7 @@ async function checkAssumptions(): Promise<string> {
   }
   await checkRepeatedTransaction(tables)
   await checkLimitsAndPages(tables)
+  await checkScans(tables)
   if (failed.length > 0) throw new Error(`These statements do not work as the product expects: ${failed.join('; ')}`)
   return `${statements.length} shapes, each where its condition holds and where it fails`
 }
