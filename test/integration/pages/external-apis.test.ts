@@ -140,6 +140,25 @@ describe('the payment sample, if its lookup fails for five hours', () => {
     expect(await chargeAfter(fail)).toEqual({ charges: 1, dead: [] })
   })
 
+  it.each([
+    ['429', answer(429)],
+    ['500', answer(500)],
+    ['a refused connection', () => Promise.reject(new TypeError('fetch failed'))],
+    ['a timeout', hang],
+    ['a maintenance page', answer(200)],
+  ])('with %s, pauses, so that 20 events make few calls in the first hour', async (_, fail) => {
+    let calls = 0
+    const { chargeCard } = await openWith('charge-card.ts', async (_, { signal }) => {
+      calls += 1
+      return fail(signal as AbortSignal, shop)
+    })
+    const shop = openWiredShop({ handlers: [chargeCard] })
+    await shop.order(upTo(20))
+    await shop.run(HOUR)
+    expect(calls).toBeLessThan(80)
+    expect(await shop.listed()).toEqual([])
+  })
+
   it.each([400, 401])('with %i, makes a dead letter, because waiting cannot fix that', async (status) => {
     expect(await chargeAfter(answer(status))).toEqual({ charges: 0, dead: ['1 dead'] })
   })
