@@ -57,14 +57,15 @@ export function operatorSpans(item: Item, end = NEVER_DUE): readonly Span[] {
 
 /**
  * Adds a pause that a handler has set with `retryLater({ all: true })` to the handler's pause history. If the previous
- * pause ended only a few minutes ago, both belong to the same outage, and are merged.
+ * pause ended only a few minutes ago, both belong to the same outage, and are merged. `due` is when the event that
+ * causes the pause is retried.
  */
-export function withOwnPause(spans: readonly Span[], now: number, until: number): readonly Span[] {
+export function withOwnPause(spans: readonly Span[], now: number, until: number, due = until): readonly Span[] {
   const [since, end] = spans.at(-1) ?? [0, 0]
   // The longer an outage has lasted, the larger the gap between two pauses that still counts as the same outage.
   // Retries slow down over time: after a day, an event is retried about every 15 minutes, but each retry pauses the
-  // handler for only about 90 seconds.
-  const growth = Math.min((end - since) / 50, (until - now) * 10)
+  // handler for only about 90 seconds. A pause stops growing at five minutes, and the event's own delay does not.
+  const growth = Math.min((end - since) / 50, Math.max((until - now) * 10, due - now))
   const goesOn = end > 0 && now - end <= SAME_OUTAGE_MS + growth
   return goesOn ? [...spans.slice(0, -1), [since, Math.max(end, until)]] : withSpan(spans, [now, until])
 }

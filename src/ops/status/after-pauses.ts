@@ -1,8 +1,7 @@
 import { DEFAULT_BACKOFF } from '../../base/backoff.ts'
 import { pluralize } from '../../base/words.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
-import { NEVER_DUE } from '../../ledger/format/ledger-row.ts'
-import { type PauseEnd, readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
+import { hasEnd, type PauseEnd, readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { formatTime } from '../format.ts'
 import type { Notice } from '../notice.ts'
 import { retryOf } from '../show/list-retries.ts'
@@ -38,7 +37,7 @@ export async function readSentBack(
 ): Promise<ReadonlyMap<OpenEvent, SentBack>> {
   if (missed.length === 0) return new Map()
   const reading = readPauseEnds(ledger).then((ends) => withHeirs(ledger, ends))
-  const pauses = ((await ifAllowed(reading, '', new Set())) ?? []).filter(({ end }) => end < NEVER_DUE)
+  const pauses = ((await ifAllowed(reading, '', new Set())) ?? []).filter(hasEnd)
 
   const sentBack = new Map<OpenEvent, SentBack>()
   for (const one of missed) {
@@ -54,7 +53,9 @@ function waitAfter(pauses: readonly PauseEnd[], { event: { entry }, due }: Misse
 
   const pauseEnd = Math.max(...met.map(({ end }) => end))
   // The message can be older than its ledger row, because pauses may have kept it from its first run.
-  const starts = met.flatMap(({ spans }) => spans.flatMap(([start, end]) => (start > 0 && end >= entry.since ? start : [])))
+  const starts = met.flatMap(({ spans }) =>
+    spans.flatMap(([start, end]) => (start > 0 && end >= entry.since ? start : [])),
+  )
   const ageMs = pauseEnd - Math.min(entry.since, ...starts)
   return { pauseEnd, returnsBy: Math.ceil(pauseEnd + Math.min(ageMs, BACKOFF_MS) + ageMs * GROWTH) }
 }

@@ -45,6 +45,19 @@ describe.each([{}, { rateLimit: { runs: 5, perSeconds: 1 } }])('with the options
   })
 })
 
+it('`verify` reports no loss during an outage of a week, until the messages are gone', async () => {
+  const shop = openWiredShop({ seed: 1 })
+  const countLost = async () => (await verify(shop.system, { onEstimate: () => true })).unaccounted
+  shop.handle = down
+  await shop.order(upTo(3))
+  await shop.run(7 * DAY)
+  expect(await countLost()).toBe(0)
+
+  shop.queue.purge()
+  await shop.run(8 * HOUR)
+  expect(await countLost()).toBe(3)
+})
+
 it("events are not late while they come back after an operator's long pause", async () => {
   const shop = openWiredShop()
   shop.handle = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
