@@ -101,6 +101,33 @@ it('renaming a handler loses neither retrying events nor dead letters', async ()
   await drill.expectCalm()
 })
 
+it('splitting a handler gives its retrying events and dead letters to both parts', async () => {
+  const { runs, handler, failing } = createHandlers()
+  const drill = await open('split-a-handler', [failing('notify')])
+  for (const key of ['done', 'dead', 'retrying']) await drill.write({ key })
+  await drill.run(MINUTE)
+  drill.release({ handlers: [handler('send-mail'), handler('send-sms')] })
+  await drill.run(20 * MINUTE)
+
+  const kept = await drill.next('redrive --handler shop/notify --as', 1)
+  const [replay] = /(?<=dynamodb-outbox )replay .*/.exec(kept.out) ?? []
+  await drill.type(`${replay} --yes`)
+  await drill.run(MINUTE)
+  await drill.type('redrive --handler shop/notify --as shop/send-mail --yes')
+  await drill.run(MINUTE)
+  await drill.next('redrive --handler shop/send-mail')
+  await drill.run(MINUTE)
+  await drill.next('discard')
+  expect(runs.sort()).toEqual([
+    'notify done',
+    'send-mail dead',
+    'send-mail retrying',
+    'send-sms dead',
+    'send-sms retrying',
+  ])
+  await drill.expectCalm()
+})
+
 it("listing a removed handler's event type in `ignore` keeps events of that type from becoming dead letters", async () => {
   const { runs, handler, failing } = createHandlers()
   const drill = await open('remove-a-handler', [handler('pay'), failing('confirm', 'mail')])

@@ -35,6 +35,12 @@ describe('a consumer is renamed while a group is held', () => {
     await site.settle()
     expect(site.effects()).toEqual([effect])
 
+    for (const command of ['status', 'dead-letters', `show ${site.shop.written[0]?.id}`]) {
+      const advice = await site.type(command, command.startsWith('show') ? 0 : 1)
+      expect(advice.words, command).toContain('decide whether its dead letters should still run')
+      expect(printed(advice, 'redrive'), command).toEqual([])
+    }
+
     await site.type(`${MOVE} --out-of-order`)
     await site.settle()
     expect(site.effects()).toEqual([effect, 'charge a', 'charge b'])

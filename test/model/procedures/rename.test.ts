@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { MINUTE } from '../../support/durations.ts'
+import { HOUR, MINUTE } from '../../support/durations.ts'
 import { openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openRenaming, printed } from './renaming.ts'
 import { openWorkerShop, WORKER_FLAGS } from './worker-shop.ts'
 
 const SECTION = 'guides/changes.md#rename-a-handler'
@@ -130,4 +131,30 @@ it("after a consumer's rename, `replay --missing` keeps what the old name has ha
   expect(await shop.finish()).toEqual({})
   expect((await page.next('replay --missing', 1)).words).toContain('may repeat')
   expect(await shop.finish()).toEqual({})
+})
+
+it('a paused handler is renamed, and every command names the pause that its events wait for', async () => {
+  const site = await openRenaming('consumer', ['confirm'])
+  await site.write('before')
+  await site.type('pause @confirm --reason down --yes')
+  await site.shop.pass(MINUTE, 0)
+  await site.write('a')
+  await site.deploy(['send-confirmation:confirm'])
+  // By then, `verify` expects only the new name to take an event.
+  await site.shop.pass(3 * HOUR, 0)
+  await site.shop.place('other', 'b')
+  await site.shop.pass(30 * MINUTE, 0)
+  expect(site.effects()).toEqual(['confirm before'])
+
+  const waits = 'shop/send-confirmation has taken its place, and waits until the pause of shop/confirm ends'
+  expect((await site.type('resume @send-confirmation --yes', 1)).words).toContain(waits)
+  expect((await site.type(`show ${site.shop.written.at(-1)?.id}`)).words).toContain(waits)
+  expect(await site.shop.json('verify --after-seconds 600')).toMatchObject({ ok: true, unaccounted: 0, waiting: 2 })
+
+  const page = await site.read('confirm', 'send-confirmation')
+  page.says('Run `resume` with the former name, which `status` prints')
+  await site.type(`${printed(await site.type('status', 1), 'resume')[0]} --yes`)
+  await site.shop.pass(10 * MINUTE, 0)
+  expect(site.effects().sort()).toEqual(['confirm a', 'confirm b', 'confirm before'])
+  await site.expectCalm()
 })

@@ -206,15 +206,16 @@ describe('a handler with a dead letter is split', () => {
     await site.settle()
     expect(site.effects()).toEqual([])
 
-    const force = 'redrive --handler @notify --as @mail --force'
-    const foreseen = printed(await site.type(force), 'replay')
-    expect((await site.type(`${force} --json`)).out).toContain(foreseen[0])
-    expect(printed(await site.type(`${force} --yes`), 'replay')).toEqual(foreseen)
+    const move = 'redrive --handler @notify --as @mail'
+    const foreseen = printed(await site.type(move, 1), 'replay')
+    expect((await site.type(`${move} --json`, 1)).out).toContain(foreseen[0])
+    expect(printed(await site.type(`${move} --yes`, 1), 'replay')).toEqual(foreseen)
+    await site.type(`${foreseen[0]} --yes`)
     await site.settle()
-    for (const replay of [...foreseen, ...foreseen]) {
-      await site.type(`${replay} --yes`)
-      await site.settle()
-    }
+    expect(printed(await site.type(`${move} --yes`), 'replay')).toEqual([])
+    await site.settle()
+    await site.type(`${foreseen[0]} --yes`)
+    await site.settle()
     expect(site.effects()).toEqual(ALL)
     await site.expectCalm()
   })
@@ -246,13 +247,14 @@ describe('a handler with a dead letter is split', () => {
     const site = await split('consumer')
     const Texts = { name: 'shop', ledgerOf: 'shop', handlers: site.handlers('sms') }
     await site.shop.deploy({ consumers: { shop: { handlers: site.handlers('mail') }, Texts } })
-    expect((await site.type('redrive --handler @notify --as @mail --yes', 1)).words).toContain('shop/sms may do')
+    const kept = await site.type('redrive --handler @notify --as @mail --yes', 1)
+    expect(kept.words).toContain('shop/sms may do')
 
-    const [replay] = printed(await site.type('redrive --handler @notify --as @mail --force --yes'), 'replay')
+    await site.type(`${printed(kept, 'replay')[0]} --yes`)
     await site.settle()
-    await site.type(`${replay} --yes`)
+    await site.type('redrive --handler @notify --as @mail --yes')
     await site.settle()
-    expect(site.effects()).toEqual(ALL)
+    expect(site.effects().sort()).toEqual(ALL)
   })
 
   it('a worker gives the other part a dead letter of its own, and runs both once', async () => {

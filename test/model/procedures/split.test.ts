@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { MINUTE } from '../../support/durations.ts'
 import type { Typed } from './harness/shell.ts'
 import { firstId, openRenaming, printed, RUNNERS } from './renaming.ts'
 import { WORKER_FLAGS } from './worker-shop.ts'
@@ -27,51 +28,41 @@ async function send(site: Site, line: string): Promise<Typed> {
   return site.shop.type(`${line} ${late} --yes`, 'any')
 }
 
-/** Steps 5 and 6, up to the replays, which it returns. */
-async function moveTo(site: Site, name: string): Promise<readonly string[]> {
-  const page = await readSplit(site, { 'send-mail': name })
-  const moved = await page.confirm('redrive --handler shop/notify --as', 'any')
-  if (!moved.words.includes('may do a part of its work')) return []
+/** Step 4. */
+async function move(site: Site): Promise<void> {
+  const page = await readSplit(site)
+  let moved = await page.confirm('redrive --handler shop/notify --as', 'any')
 
-  page.says('Repeat it with `--force`')
-  const forced = await send(site, `redrive --handler shop/notify --as shop/${name} --force`)
-  await site.settle()
-  return printed(forced, 'replay')
+  page.says('Run the replay with `--yes`, and repeat the redrive a minute later')
+  const replays = printed(moved, 'replay')
+  for (const replay of replays) await send(site, replay)
+  if (replays.length > 0) {
+    await site.shop.pass(MINUTE, 0)
+    moved = await send(site, 'redrive --handler shop/notify --as shop/send-mail')
+  }
+
+  page.says('Discard it by its id, with `--handler shop/notify`')
+  const [, id] = /has discarded and would drop it: (\S+)\./.exec(moved.words) ?? []
+  if (id !== undefined) await site.type(`discard ${id} --handler @notify --reason split --yes`)
 }
 
-/** Steps 3 to 9. `done` has the parts whose call for the event `a` has succeeded. */
-async function finishSplit(site: Site, done: readonly string[] = [], { forgetsReplays = false } = {}): Promise<void> {
+/** Steps 2 to 6, after the deployment. `done` has the parts whose call for the event `a` has succeeded. */
+async function finishSplit(site: Site, done: readonly string[] = []): Promise<void> {
   const page = await readSplit(site)
   page.says('wait until each retry of `notify` has come due')
   await site.settle()
   const id = firstId(await page.next('dead-letters', 'any'))
 
   page.says('`discard <id> --handler shop/send-mail --unfinished --scan --reason "already sent"`')
-  page.says('If no part needs the event, discard it for `shop/notify` too')
-  for (const name of done.length === NAMES.length ? [...done, 'notify'] : done)
+  for (const name of done)
     await site.type(`discard ${id} --handler @${name} --unfinished --scan --reason "already sent" --yes`)
 
-  page.says('Choose one for which you have discarded nothing')
-  const whole = NAMES.find((name) => !done.includes(name))
-  const replays: string[] = []
-  for (const name of whole === undefined ? NAMES : [whole])
-    for (const replay of await moveTo(site, name)) {
-      replays.push(replay)
-      if (!forgetsReplays) await send(site, replay)
-    }
+  await move(site)
 
   await site.settle()
   await page.confirm('redrive --handler shop/send-mail')
   await site.settle()
   await page.next('discard')
-
-  page.says('Repeat each replay from step 6 without `--yes`')
-  for (const replay of replays) {
-    const { words } = await site.shop.type(replay, 'any')
-    const isLacking = /^[1-9]\d* events? would be replayed|overtaken/.test(words)
-    expect(isLacking, words).toBe(forgetsReplays)
-    if (isLacking) await send(site, replay)
-  }
   await site.expectCalm()
 }
 
@@ -102,7 +93,7 @@ describe.each(RUNNERS)('in a %s', (runner) => {
   it('each part runs a held group in order if the producers are stopped', async () => {
     const site = await openFailed('refused')
     const page = await readSplit(site)
-    page.says('stop the producers until step 9')
+    page.says('stop the producers until step 6')
     await site.deploy(PARTS)
     site.shop.fix()
     await finishSplit(site)
@@ -111,11 +102,11 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     expect([...runsOf('mail'), ...runsOf('sms')]).toEqual(ALL)
   })
 
-  it('the last step finds a forgotten replay while the group can still run in order', async () => {
+  it('each part runs a held group in order if one has discarded its first event', async () => {
     const site = await openFailed('refused')
     await site.deploy(PARTS)
     site.shop.fix()
-    await finishSplit(site, ['send-mail'], { forgetsReplays: true })
+    await finishSplit(site, ['send-mail'])
     await site.write('c')
     const runsOf = (part: string) => site.effects().filter((effect) => effect.startsWith(part))
     expect([...runsOf('mail'), ...runsOf('sms')]).toEqual(ALL.slice(1))
@@ -174,4 +165,62 @@ describe.each(RUNNERS)('in a %s', (runner) => {
       expect(site.effects().sort()).toEqual(ALL.filter((effect) => !leftOut.includes(effect)))
     })
   })
+})
+
+describe('a held group of a consumer gets a new event after a split', () => {
+  const MOVE = 'redrive --handler @notify --as @send-mail --yes'
+
+  async function splitHeld() {
+    const site = await openRenaming('consumer', ['notify:mail+sms'])
+    site.shop.app.refused.add('mail a')
+    await site.write('a', 'b')
+    await site.deploy(PARTS)
+    site.shop.fix()
+    await site.write('c')
+
+    const kept = await site.type(MOVE, 1)
+    expect(kept.words).toContain('so decide: add --out-of-order to the replay')
+    const [replay = ''] = printed(kept, 'replay')
+    await site.type(`${replay} --yes`, 1)
+    await site.settle()
+    await site.type(MOVE, 1)
+    await site.type('status', 1)
+    expect(site.effects()).toEqual([])
+    return { site, replay }
+  }
+
+  it('its dead letters stay until --out-of-order gives them to the other part', async () => {
+    const { site, replay } = await splitHeld()
+    await site.type(`${replay} --out-of-order --yes`)
+    await site.settle()
+    await site.type(MOVE)
+    await site.settle()
+    expect(site.effects().sort()).toEqual(ALL)
+    await site.expectCalm()
+  })
+
+  it('or until they are discarded for the other part', async () => {
+    const { site } = await splitHeld()
+    const page = await readSplit(site)
+    page.says('discard the event for that part as in step 3')
+    const ids = site.shop.written.slice(0, 2).map(({ id }) => id)
+    await site.type(`discard ${ids.join(' ')} --handler @send-sms --unfinished --scan --reason "by hand" --yes`)
+    await site.type(MOVE)
+    await site.settle()
+    expect(site.effects()).toEqual(['mail a', 'mail b', 'mail c', 'sms c'])
+    await site.expectCalm()
+  })
+})
+
+it('a part that keeps the name leaves the other part without its dead letters, as the guide warns', async () => {
+  const site = await openRenaming('consumer', ['notify:mail+sms'])
+  site.shop.app.refused.add('mail a')
+  await site.write('a')
+  await site.deploy(['notify:mail', 'send-sms:sms'])
+  site.shop.fix()
+  const page = await readSplit(site)
+  page.says('`send-sms` then never gets the dead letters')
+  await page.confirm('redrive --handler shop/notify')
+  await site.expectCalm()
+  expect(site.effects()).toEqual(['mail a'])
 })

@@ -7,7 +7,8 @@ import type { FaultPlan } from '../simulator/simulator.ts'
 import { count, nameOf, openSite, type RUNNERS } from '../simulator/site.ts'
 
 /**
- * A handler's name, which may be followed by the work that it commits, such as `book` or `book-load:book`.
+ * A handler's name, which may be followed by the work that it commits, such as `book` or `book-load:book`, and by
+ * another type than `t`, as in `audit::u`.
  * A version whose first handler is `d/book` has the name `d` instead of `c`.
  */
 export type HandlerSpec = string
@@ -33,14 +34,14 @@ export function openDeployments({ runner, first, handler, ...more }: Options) {
   const versionOf = new Map<Process, readonly HandlerSpec[]>()
 
   const handlerOf = (process: Process, spec: HandlerSpec) => {
-    const [name = '', work = name] = spec.replace('d/', '').split(':')
+    const [name = '', work, type = 't'] = spec.replace('d/', '').split(':')
     const run = async (event: Event, context: HandlerContext): Promise<void> => {
       world.runs.push(`${name} ${nameOf(event)}`)
       await world.act({ name, event, process })
       if (world.failing.has(`${name} ${nameOf(event)}`)) throw new Error('down')
-      await count(work, event, context)
+      await count(work || name, event, context)
     }
-    return on('t', name, run, { maxAttempts: 100, backoff: { firstSeconds: 60, capSeconds: 60 }, ...handler?.(name) })
+    return on(type, name, run, { maxAttempts: 100, backoff: { firstSeconds: 60, capSeconds: 60 }, ...handler?.(name) })
   }
   const site = openSite({
     runner,
