@@ -1,11 +1,14 @@
 import { User } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { ACTIONS } from '../../../cdk/grants.ts'
 import { OutboxConsumer } from '../../../cdk/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { createApp, resourceOf, resourcesOf, someFunction, synthesise, textOf } from '../../support/cdk/cdk.ts'
 import { grantedTo, resourceName, synthesizeRoles } from '../../support/cdk/policies.ts'
+import { readSection } from '../../support/project/pages.ts'
+import { allows, PERMISSIONS_PAGE, type Row, readRows } from './documented-roles.ts'
 import { playRoles } from './play-roles.ts'
 
 const template = synthesizeRoles(createApp())
@@ -90,4 +93,44 @@ it('only senders to an encrypted queue are granted kms:GenerateDataKey', () => {
   const decrypt = ['kms:Decrypt on Dead', 'kms:Decrypt on Live']
   expect(onKeys('HandlerServiceRole')).toEqual([...decrypt, 'kms:GenerateDataKey on Dead'])
   expect(onKeys('Operator')).toEqual([...decrypt, 'kms:GenerateDataKey on Live'])
+})
+
+describe(PERMISSIONS_PAGE, () => {
+  const FUNCTIONS = 'functions-and-workers'
+  const OPERATORS = 'operators-and-scripts'
+  const deniedTo = (role: string, rows: readonly Row[]): string[] =>
+    [...(needed.get(role) ?? ['nothing was played'])].filter((permission) => !allows(rows, permission))
+
+  it.each<[string, string, RegExp]>([
+    ['Writer', FUNCTIONS, /^producer/],
+    ['OutboxRelayRole', FUNCTIONS, /^relay and sweeper/],
+    ['OutboxSweeperRole', FUNCTIONS, /^relay and sweeper/],
+    ['Verifier', FUNCTIONS, /^\[verifier/],
+    ['HandlerServiceRole', FUNCTIONS, /^consumer/],
+    ['Worker', FUNCTIONS, /^worker/],
+    ['WritingWorker', FUNCTIONS, /^worker/],
+    ['Reader', OPERATORS, /^read-only/],
+    ['Operator', OPERATORS, /^read-only|^`(?!createTables)/],
+  ])('allows each request of %s', async (role, section, name) => {
+    const rows = (await readRows(section)).filter((row) => name.test(row.role))
+    expect(deniedTo(role, rows)).toEqual([])
+  })
+
+  it("gives a worker the producer's actions only if its handlers write events", async () => {
+    const rows = (await readRows(FUNCTIONS)).filter(
+      ({ role, actions }) => role === 'worker' && !/if its handlers/.test(actions),
+    )
+    expect(deniedTo('Worker', rows)).toEqual([])
+    expect(deniedTo('WritingWorker', rows)).toContain('dynamodb:PutItem on OutboxTable')
+    expect(await readSection('docs/guides/workers.md#start-a-worker')).toContain(`permissions.md#${FUNCTIONS}`)
+  })
+
+  it.each<[string, readonly string[]]>([
+    ['a table', ['kms:Decrypt']],
+    ['receives from a queue', ACTIONS.receiveKey],
+    ['sends to a queue or topic', ACTIONS.sendKey],
+  ])('names the actions on a customer managed key for %s', async (use, actions) => {
+    const row = (await readRows('customer-managed-kms-keys')).find(({ role }) => role.includes(use))
+    expect(row?.actions.match(/kms:\w+/g)?.sort()).toEqual(actions)
+  })
 })

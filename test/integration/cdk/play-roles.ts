@@ -2,7 +2,10 @@ import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { SNSClient } from '@aws-sdk/client-sns'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { SSMClient } from '@aws-sdk/client-ssm'
+import type { Context } from 'aws-lambda'
 import { expect, vi } from 'vitest'
+import { createVerifier } from '../../../functions/runtime/create-verifier.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { createConsumer, createLedger, createSqsQueue, on, permanentError } from '../../../src/consumer/index.ts'
 import { VARIABLES } from '../../../src/deployment/settings.ts'
@@ -10,8 +13,9 @@ import { createEventBridgePublisher } from '../../../src/destination/publishers/
 import { createSnsPublisher } from '../../../src/destination/publishers/sns-publisher.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
-import { createFakeEventBridge, type LocalAws } from '../../../src/testing/index.ts'
+import { createFakeEventBridge, type LocalAws, waitFor } from '../../../src/testing/index.ts'
 import { connectHints, createHintQueues } from '../../../src/testing/kit/local-hints.ts'
+import { createClaimer, runWorker } from '../../../src/worker/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { asRole, recordRequests } from './record-requests.ts'
@@ -19,13 +23,15 @@ import { asRole, recordRequests } from './record-requests.ts'
 const EVENT = { source: 'shop', type: 'order.placed', data: {} }
 
 /**
- * Runs the code that uses each IAM role from `synthesizeRoles` against local emulators. Returns, by role, the
- * permissions that its requests needed.
+ * Runs the code that uses each IAM role from `synthesizeRoles`, and that of workers, against local emulators. Returns,
+ * by role, the permissions that its requests needed.
  */
 export async function playRoles(aws: LocalAws): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
   const world = await createWorld(aws)
   await deliverEvents(world)
   await operate(world)
+  await runVerifier(world)
+  await runWorkers()
   return world.needed
 }
 
@@ -201,4 +207,62 @@ async function operate({ aws, queue, deadLetterQueueUrl, command }: World): Prom
   const { pauses } = JSON.parse((await runCommand(['status', '--json'])).out)
   expect(pauses, 'doctor --fix leaves a pause alone').toHaveLength(1)
   await type('resume shop --yes')
+}
+
+async function runVerifier({ aws }: World): Promise<void> {
+  const verifier = createVerifier({
+    outboxTable: aws.outboxTable,
+    dynamo: asRole('Verifier', new DynamoDBClient()),
+    sqs: asRole('Verifier', new SQSClient()),
+    ssm: asRole('Verifier', new SSMClient()),
+    // The verifier checks only events that are some hours old.
+    clock: { ...systemClock, now: () => Date.now() + 7 * 3_600_000 },
+  })
+  await verifier({}, { getRemainingTimeInMillis: () => 600_000 } as Context)
+}
+
+/** Does what docs/guides/workers.md shows. Only `WritingWorker` has handlers that write events. */
+async function runWorkers(): Promise<void> {
+  const clientOf = (role: string) => asRole(role, new DynamoDBClient())
+  const outboxOf = (role: string) => createOutbox({ client: clientOf(role), delivery: 'worker' })
+  const write = (source: string, ...events: object[]) =>
+    outboxOf('Writer').transact({ events: events.map((event) => ({ ...EVENT, source, ...event })) })
+
+  const runs: string[] = []
+  const workUntil = async (count: number, options: Parameters<typeof runWorker>[0]) => {
+    const stop = new AbortController()
+    const worker = runWorker({ ...options, signal: stop.signal })
+    await waitFor(() => runs.length >= count).finally(() => stop.abort())
+    await worker
+  }
+
+  const handlers = [
+    on('order.placed', 'send', ({ id }) => void runs.push(id), { rateLimit: { runs: 100, perSeconds: 1 } }),
+    on('dies', 'pay', ({ id }) => Promise.reject(permanentError(String(runs.push(id))))),
+    on('fails', 'call', ({ id }) => Promise.reject(new Error(String(runs.push(id))))),
+  ]
+  const mail = { source: 'mail', handlers, client: clientOf('Worker') }
+  await write('mail', {}, { group: 'g' }, { group: 'g', type: 'dies' }, { group: 'g' }, { type: 'fails' })
+  await workUntil(4, { ...mail, name: 'mail' })
+  await write('mail', {})
+  await workUntil(runs.length + 1, { ...mail, name: 'post', formerName: 'mail' })
+
+  await write('export', { key: 'a' }, { key: 'b', group: 'g' })
+  const claimer = createClaimer({ consumer: 'export', handler: 'line', source: 'export', client: clientOf('Worker') })
+  const claimed = await claimer.claim({ limit: 10 })
+  expect(claimed).toHaveLength(2)
+  await claimed[0]?.acknowledge()
+  await claimed[1]?.fail('the export is down')
+
+  const billed = { source: 'billing', type: 'order.billed', data: {}, key: 'billed', group: 'g' }
+  const bill = on('order.placed', 'bill', (_, ctx) => ctx.commit([], { events: [billed] }).then(() => {}))
+  const note = on('order.billed', 'note', ({ id }) => void runs.push(id))
+  await write('billing', {})
+  await workUntil(runs.length + 1, {
+    name: 'billing',
+    source: 'billing',
+    handlers: [bill, note],
+    client: clientOf('WritingWorker'),
+    outbox: outboxOf('WritingWorker'),
+  })
 }
