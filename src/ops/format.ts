@@ -59,10 +59,10 @@ export function durationText({ seconds }: { readonly seconds?: Readonly<Record<'
   return ` That takes about ${roughDuration(min * 1000)}, and up to ${roughDuration(max * 1000)} if it selects many events.`
 }
 
-/** Rounds an estimate up to whole minutes, or to ten seconds in its last minute. */
+/** Rounds an estimate to whole minutes, or to ten seconds in its last minute. */
 function roughDuration(ms: number): string {
   const step = ms > 60_000 ? 60_000 : 10_000
-  return formatDuration(Math.ceil(ms / step) * step)
+  return formatDuration(Math.max(1, Math.round(ms / step)) * step)
 }
 
 /** How far a scan has come, from 0 to 1, at a time in epoch milliseconds. */
