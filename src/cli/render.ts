@@ -185,7 +185,8 @@ function asBlock(text: string): string {
  */
 export function consentToScan(io: Io): (estimate: ScanEstimate) => boolean {
   return (estimate) => {
-    if (!isTinyScan(estimate)) io.err(`Reading the whole table: ${scanText(estimate)}.${durationText(estimate)}\n`)
+    const text = `Reading the whole table: ${scanText(estimate)}.${durationText(estimate)}`
+    if (!isTinyScan(estimate)) io.err(`${wrap(text, io.columns)}\n`)
     return !io.signal.aborted
   }
 }

@@ -60,7 +60,7 @@ export function durationText({ seconds }: { readonly seconds?: Readonly<Record<'
 }
 
 /** Rounds an estimate to whole minutes, or to ten seconds in its last minute. */
-function roughDuration(ms: number): string {
+export function roughDuration(ms: number): string {
   const step = ms > 60_000 ? 60_000 : 10_000
   return formatDuration(Math.max(1, Math.round(ms / step)) * step)
 }
@@ -72,10 +72,10 @@ type ScanMoment = { readonly share: number; readonly at: number }
 const FIRST_ESTIMATE_MS = 3000
 
 /**
- * Returns a function that describes the progress of a scan, such as `12% of this scan, about 18 min left`. It
- * estimates the rest from the speed so far. A resumed scan starts midway, and a command may scan twice.
+ * Returns a function that estimates the rest of a scan from its speed so far, in milliseconds. A resumed scan starts
+ * midway, and a command may scan twice.
  */
-export function watchTimeLeft(): (now: ScanMoment) => string {
+export function watchTimeLeft(): (now: ScanMoment) => number | undefined {
   let first: ScanMoment | undefined
   let lastShare = 0
 
@@ -83,11 +83,16 @@ export function watchTimeLeft(): (now: ScanMoment) => string {
     if (first === undefined || share < lastShare) first = { share, at }
     lastShare = share
 
-    const done = `${Math.floor(100 * share)}% of this scan`
     const elapsed = at - first.at
-    if (elapsed < FIRST_ESTIMATE_MS || share === first.share || share === 1) return done
-    return `${done}, about ${roughDuration((elapsed * (1 - share)) / (share - first.share))} left`
+    if (elapsed < FIRST_ESTIMATE_MS || share === first.share || share === 1) return undefined
+    return (elapsed * (1 - share)) / (share - first.share)
   }
+}
+
+/** Formats the progress of a scan, for example `12% of this scan, about 18 min left`. */
+export function progressText(share: number, msLeft: number | undefined): string {
+  const done = `${Math.floor(100 * share)}% of this scan`
+  return msLeft === undefined ? done : `${done}, about ${roughDuration(msLeft)} left`
 }
 
 function size(bytes: number): string {

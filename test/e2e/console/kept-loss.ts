@@ -61,7 +61,7 @@ export async function keepLoss(page: Page): Promise<void> {
   faults.beforeScan = () => {}
   await expectLoss()
 
-  await page.getByRole('combobox').selectOption('3600')
+  await page.getByRole('combobox').first().selectOption('3600')
   await press(page, 'Check now')
   await shows(page, 'sent in the last')
   await expectLoss()

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { showEvent } from '../../../src/ops/index.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
+import { jsonLines } from '../../support/json-lines.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { addFaults } from '../../support/faults/faults.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -120,8 +121,8 @@ it.each([
   expect(page).toContain(`Erase each with \`${erase}\``)
   expect(page).toContain(`as in \`${lookUp}\``)
   if (follows) {
-    const events: { id: string; body?: string }[] = JSON.parse((await next('search')).out).events
-    expect(JSON.parse((await drill.type(search)).out).events).toEqual(events)
+    const events: { id: string; body?: string }[] = jsonLines((await next('search')).out)
+    expect(jsonLines((await drill.type(search)).out)).toEqual(events)
     expect(events).toContainEqual(expect.objectContaining({ timer: 'win-back/customer-9' }))
     expect(events).toContainEqual(expect.objectContaining({ key: 'review/17' }))
     for (const { id, body } of events)

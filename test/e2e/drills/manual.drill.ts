@@ -80,9 +80,9 @@ const SCENES: Record<string, Scene> = {
     shop.queue.purge()
     await shop.run(MINUTE)
     await next('verify .* --repair', 1)
-    await shop.type('verify --after-seconds 0 --repair --yes')
+    await shop.type('verify --after-seconds 0 --repair --from 2h --yes')
     await shop.run(4 * MINUTE)
-    await shop.type('verify --after-seconds 60')
+    await shop.type('verify --after-seconds 60 --from 1d')
     expect(shop.runs).toEqual(['mail order/16', 'parcel order/16', 'mail order/17', 'parcel order/17'])
   },
   'docs/operate/replay.md': async (shop, next) => {

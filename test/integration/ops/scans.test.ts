@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { durationText, watchTimeLeft } from '../../../src/ops/format.ts'
+import { durationText, progressText, watchTimeLeft } from '../../../src/ops/format.ts'
 import { forget, replay, showGroup, verify } from '../../../src/ops/index.ts'
 import { streamEvents } from '../../../src/ops/replay/search-events.ts'
 import { scanInOrder, scanOfAnySize } from '../../../src/ops/store/dynamo-scan.ts'
@@ -14,7 +14,8 @@ import { checkScans } from '../../e2e/deploy/scan-assumptions.ts'
 import { sampleOf } from '../../model/runs.ts'
 import { HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
-import { asks, nth, refused } from '../../support/faults/wire.ts'
+import { asks, nth, precededBy, refused } from '../../support/faults/wire.ts'
+import { jsonLines } from '../../support/json-lines.ts'
 import { describeOnBoth } from '../../support/services/both-dynamos.ts'
 import { enlarge, MEGABYTE, shortenPages } from '../../support/setups/large-table.ts'
 import { typeIn } from '../../support/setups/wired-cli.ts'
@@ -222,8 +223,6 @@ describe('the scan of a large ledger', () => {
 })
 
 describe('`search --ndjson`', () => {
-  const linesOf = (out: string) => out.match(/.+/g)?.map((line) => JSON.parse(line)) ?? []
-
   it('prints the events of --json, one on a line, and everything else on stderr', async () => {
     const { shop, table } = await open()
     await shop.write({ key: 'odd', data: 'a\nb\u009b' })
@@ -231,8 +230,8 @@ describe('`search --ndjson`', () => {
     const { events } = JSON.parse((await typeIn(shop, 'search --data --scan --json')).out)
     const { code, out, err } = await typeIn(shop, 'search --data --scan --ndjson')
 
-    expect([code, linesOf(out).length]).toEqual([0, 25])
-    expect(linesOf(out)).toEqual(expect.arrayContaining(events))
+    expect([code, jsonLines(out).length]).toEqual([0, 25])
+    expect(jsonLines(out)).toEqual(expect.arrayContaining(events))
     expect(out).not.toContain('\u009b')
     expect(err).toContain('Listed 25 events.')
   })
@@ -240,7 +239,7 @@ describe('`search --ndjson`', () => {
   it('exits with 1 at --limit, with 2 after a failure, and with 2 beside --json', async () => {
     const { shop } = await open()
     const cut = await typeIn(shop, 'search --ndjson --limit 5')
-    expect([cut.code, linesOf(cut.out).length, cut.err]).toEqual([1, 5, expect.stringContaining('The list is cut')])
+    expect([cut.code, jsonLines(cut.out).length, cut.err]).toEqual([1, 5, expect.stringContaining('The list is cut')])
     expect(await typeIn(shop, 'search --ndjson --json')).toMatchObject({ code: 2, out: '' })
 
     shop.operator.always(asks('Scan', 'ExclusiveStartKey'), refused())
@@ -279,12 +278,21 @@ describe('a long command', () => {
     expect((await typeIn(shop, line)).words).toMatch(text)
   })
 
+  it('`forget --scan` says once how long a large ledger takes, also without a terminal', async () => {
+    const { shop } = await open()
+    shop.operator.always(asks('Scan', '"TotalSegments":32'), precededBy(() => shop.skip(MINUTE)))
+    shortenPages(shop.operator, 1)
+    enlarge(shop.operator, shop.ledgerTable, 256, { ProvisionedThroughput: { ReadCapacityUnits: 4000 } })
+    const { err } = await typeIn(shop, 'forget shop --group a --scan')
+    expect(err.match(/That takes.*/g)).toEqual(['That takes about 30 min.'])
+  })
+
   it('says nothing of a few seconds', () => {
     expect([durationText({}), durationText({ seconds: { min: 5, max: 50 } })]).toEqual(['', ''])
   })
 
   it('estimates the time left of a resumed scan, and again for a second one', () => {
-    const describeScan = watchTimeLeft()
+    const timeLeft = watchTimeLeft()
     const moments = [
       [0.5, 0],
       [0.6, MINUTE],
@@ -292,7 +300,7 @@ describe('a long command', () => {
       [0, 5 * MINUTE],
       [0.1, 15 * MINUTE],
     ] as const
-    expect(moments.map(([share, at]) => describeScan({ share, at }))).toEqual([
+    expect(moments.map(([share, at]) => progressText(share, timeLeft({ share, at })))).toEqual([
       '50% of this scan',
       '60% of this scan, about 4 min left',
       '99% of this scan, about 10 s left',

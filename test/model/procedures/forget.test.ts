@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
+import { jsonLines } from '../../support/json-lines.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { contains } from '../../support/setups/wired-shop.ts'
 import { idOf } from './harness/incidents.ts'
@@ -45,7 +46,7 @@ it('an earlier event of a timer remains, until it is found with `search` and for
   expect(tablesWith(shop, 'secret')).toEqual(['outbox'])
 
   const earlier = idOf(shop, 'secret-earlier')
-  expect((await page.type('search --source shop --type order.reminder --data --json')).out).toContain(earlier)
+  expect((await page.type('search --source shop --type order.reminder --data --scan --ndjson')).out).toContain(earlier)
   await page.type(`forget ${earlier} --scan --yes`)
   expect(tablesWith(shop, 'secret')).toEqual([])
 })
@@ -73,7 +74,7 @@ describe("a customer's timer", () => {
 
   async function eraseSearched(shop: Shop, source: string): Promise<void> {
     const page = await shop.read(PAGE, { '--source shop': `--source ${source}` })
-    const { events } = JSON.parse((await page.next('search')).out)
+    const events = jsonLines<{ id: string; timer?: string }>((await page.next('search')).out)
     for (const { id, timer } of events) if (timer === TIMER) await erase(shop, id)
   }
 
