@@ -38,10 +38,12 @@ export async function openRenaming(runner: (typeof RUNNERS)[number], first: read
   let stop: (() => Promise<void>) | undefined
   let events = 0
 
-  const deploy = async (specs: readonly Spec[]): Promise<void> => {
+  /** `afterMs` pass first. A worker does not poll meanwhile. */
+  const deploy = async (specs: readonly Spec[], afterMs = 0): Promise<void> => {
     const handlers = specs.map((spec) => handlerOf(shop, spec))
-    if (worker === undefined) return shop.deploy({ consumers: { shop: { handlers } } }, { overlapMs: 0 })
     if (stop !== undefined) await shop.perform(stop)
+    if (afterMs > 0) await shop.pass(afterMs, 0)
+    if (worker === undefined) return shop.deploy({ consumers: { shop: { handlers } } }, { overlapMs: 0 })
     stop = worker.start(handlers)
     await shop.pass(MINUTE / 2, 0)
   }

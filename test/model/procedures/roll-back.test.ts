@@ -4,6 +4,7 @@ import { kindsOf } from './harness/check.ts'
 import { untilSent } from './harness/incidents.ts'
 import { openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { DeployedConsumer } from './harness/stack.ts'
+import { openRenaming, RUNNERS, type Spec } from './renaming.ts'
 import { openWorkerShop, WORKER_FLAGS } from './worker-shop.ts'
 
 const [SEED = 1] = SEEDS
@@ -114,6 +115,77 @@ describe.each(SEEDS)('a new handler throws, and is rolled back for hours (seed %
     await shop.type(`status ${WORKER_FLAGS}`)
     await shop.perform(stop)
     expect(await shop.audit()).toEqual({})
+  })
+})
+
+describe.each(RUNNERS)('a %s is rolled back for hours', (runner) => {
+  /** The older version takes the event `missed`. */
+  async function rollBack(older: readonly Spec[], newer: readonly Spec[]) {
+    const app = await openRenaming(runner, older)
+    await app.write('first')
+    await app.deploy(newer)
+    await app.write('second')
+    await app.deploy(older, 3 * HOUR)
+    await app.write('missed')
+    await app.settle()
+
+    const flags = runner === 'worker' ? `${WORKER_FLAGS} ` : ''
+    const names = { 'shop/': `${app.owner}/`, 'verify ': `verify ${flags}` }
+    const page = await app.shop.read('guides/changes.md#roll-back', names)
+    const doneFor = (event: string): string[] =>
+      app
+        .effects()
+        .filter((text) => text.endsWith(` ${event}`))
+        .sort()
+    return { ...app, page, doneFor }
+  }
+  const CHECK = 'verify --after-seconds 60'
+
+  it('with the same handlers, and needs no step', async () => {
+    const app = await rollBack(['charge'], ['charge'])
+    await app.type(CHECK)
+    await app.expectCalm()
+  })
+
+  it('from a handler that has replaced an unrelated one, and `--also` sends its events', async () => {
+    const app = await rollBack(['audit'], ['send-confirmation'])
+    await app.deploy(['send-confirmation'])
+    expect((await app.page.confirm('verify', 1)).words).toContain(`--also ${app.owner}/send-confirmation`)
+
+    app.page.says('Add `--also shop/send-confirmation`')
+    await app.type('verify --after-seconds 0 --repair --force --also @send-confirmation --yes')
+    await app.settle()
+    expect(app.doneFor('missed')).toEqual(['audit missed', 'send-confirmation missed'])
+    await app.type(CHECK)
+    await app.expectCalm()
+  })
+
+  it('from a split, whose parts repeat nothing, and `--accept` ends the report', async () => {
+    const app = await rollBack(['notify:mail+sms'], ['send-mail:mail', 'send-sms:sms'])
+    await app.deploy(['send-mail:mail', 'send-sms:sms'])
+    await app.page.confirm('verify', 1)
+    await app.settle()
+    await app.type(CHECK, 1)
+
+    const accept = `${CHECK} --accept --reason "done elsewhere"`
+    app.page.says(accept)
+    await app.type(`${accept} --yes`)
+    await app.settle()
+    expect(app.doneFor('missed')).toEqual(['mail missed', 'sms missed'])
+    await app.type(CHECK)
+    await app.expectCalm()
+  })
+
+  it('from a rename that will not return, and the discard of the new name ends the report', async () => {
+    const app = await rollBack(['confirm'], ['mail:confirm'])
+    expect((await app.type(CHECK, 1)).words).toContain('"Rename a handler" if another name does its work')
+
+    app.page.says('Run its `discard` even if no event is listed')
+    await (await app.read('mail', 'confirm')).confirm('discard --handler shop/confirm')
+    await app.settle()
+    expect(app.doneFor('missed')).toEqual(['confirm missed'])
+    await app.type(CHECK)
+    await app.expectCalm()
   })
 })
 

@@ -61,12 +61,16 @@ it('`verify` does not say that an event may be late if a rolled-back handler has
   await stop()
 })
 
-it('a repair that takes a replaced handler for a rename sends nothing, and names both handlers', async () => {
+it('after a canary, a repair leaves out a handler that has replaced another, until `--also` names it', async () => {
   const { shop, effects, stop } = await runVersions([['survey'], ['charge'], ['survey']])
-  for (const line of [VERIFY, `${REPAIR} --yes`])
-    expect((await shop.type(line)).words).toContain('jobs/charge took some events in place of jobs/survey')
-
+  expect((await shop.type(VERIFY)).words).toContain('jobs/charge took some events in place of jobs/survey')
+  expect((await shop.type(`${REPAIR} --yes`)).words).toContain('--also jobs/survey')
   await shop.pass(MINUTE, 0)
   expect(effects()).toEqual(['survey o1', 'charge o2', 'survey o3'])
+
+  const page = await shop.read('guides/changes.md#send-missed-events-to-a-worker')
+  await page.type(`${REPAIR} --also jobs/survey --yes`)
+  await shop.pass(MINUTE, 0)
+  expect(effects().slice(3)).toEqual(['survey o2'])
   await stop()
 })

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { discardRelated, verify } from '../../../src/ops/index.ts'
+import { verify } from '../../../src/ops/index.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { type HandlerSpec, openDeployments } from './deployments.ts'
 
@@ -17,29 +17,29 @@ async function missOne(next: readonly HandlerSpec[], retries = false) {
     await site.pass(MINUTE / 2)
   }
   if (retries) site.failing.add('ship k3')
-  const { id } = site.write()
+  site.write()
   await site.pass(MINUTE / 2)
   site.failing.clear()
   site.deploy(next)
   await site.pass(2 * MINUTE)
 
   const { warnings = [] } = await site.operate((system) => verify(system, { ...REPAIR, dryRun: true }))
-  return { site, id, named: warnings.filter((text) => text.includes(id)) }
+  return { site, leftOut: warnings.flatMap((text) => /--also (\S+)\./.exec(text)?.[1] ?? []).sort() }
 }
 
 it.each([false, true])(
-  "a worker's repair names an event that a renamed handler has missed, and a discard protects it (skipped: %s)",
+  "after a short rollback, a worker's repair sends an event only to the handler in `also` (skipped: %s)",
   async (retries) => {
-    const { site, id, named } = await missOne(['ship', 'record:book', 'totals'], retries)
-    expect(named).toContainEqual(expect.stringContaining('c/record may be a new name'))
+    const { site, leftOut } = await missOne(['ship', 'record:book', 'totals'], retries)
+    expect(leftOut).toEqual(['c/record', 'c/totals'])
 
-    await site.operate((system) => discardRelated(system, { id }, { ...BY, handler: 'c/record' }))
-    await site.operate((system) => verify(system, REPAIR))
+    const result = await site.operate((system) => verify(system, { ...REPAIR, also: ['c/totals'] }))
+    expect([result.repaired, result.unrepaired]).toEqual([1, undefined])
     await site.pass(2 * MINUTE)
     expect(site.effects.filter((one) => one.endsWith(' k3')).sort()).toEqual(['book k3', 'ship k3', 'totals k3'])
   },
 )
 
-it('it names none for a handler that was only added', async () => {
-  expect((await missOne([...OLD, 'totals'])).named).toEqual([])
+it('it does not leave out a handler that was only added', async () => {
+  expect((await missOne([...OLD, 'totals'])).leftOut).toEqual([])
 })
