@@ -130,7 +130,7 @@ it('no name is deprecated', () => {
 
 it('the permissions page lists every IAM action that the constructs grant, except for KMS', async () => {
   const page = (await readPages()).get('docs/reference/permissions.md') ?? ''
-  // The page covers KMS keys in one sentence, without listing their actions.
+  // For a key, the page names only the actions that a role needs. The constructs also grant those that the CDK does.
   const actions = Object.values(ACTIONS)
     .flat()
     .filter((action) => !action.startsWith('kms:'))

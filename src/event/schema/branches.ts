@@ -94,7 +94,7 @@ const limited = (branches: readonly Branch[]): readonly Branch[] =>
 
 /** False only if the branch surely rejects this object or list: by its type, a missing property or a discriminator. */
 function mayTake(branch: Branch, value: unknown): boolean {
-  if (branch.some(isLenient)) return true
+  if (branch.some(({ isPreprocessed }) => isPreprocessed)) return true
   return branch.every((description) => {
     const { type, properties = {}, required = [] } = description
     if (type !== undefined && ![type].flat().includes(Array.isArray(value) ? 'array' : 'object')) return false

@@ -7,6 +7,9 @@ import { describe } from './describe.ts'
 import type { Description } from './description.ts'
 import { leavesIn, ownersOf, type Place, placesAt, valueAt } from './places.ts'
 
+/** A single value that is none of the `defaults` that the schema declares for its place. */
+type Deviation = { readonly place: Place; readonly defaults: unknown[] }
+
 /**
  * Tells whether a schema declares a default for a property that the data lacks. In a union, each branch that the data
  * can take must have one. An empty default counts as none, because a transform fills it in with `??` or `||`.
@@ -19,30 +22,45 @@ export function declarationOf(schema: StandardSchema, place: Place): 'default' |
 
 function hasDefault(description: Description): boolean {
   if (description.getDefault === undefined) return 'default' in description && description.default !== null
-  return resultOf(description.getDefault).every((value) => (value ?? '') !== '')
+  return resultOf(description.getDefault).every((value) => !isEmpty(value))
 }
+
+const isEmpty = (value: unknown): boolean => (value ?? '') === ''
 
 /** Returns the single values in an added property that are not what the schema declares as a default or fallback. */
 export function undeclaredValuesIn(schema: StandardSchema, added: Place): Place[] {
+  return deviationsIn(schema, added)?.map(({ place }) => place) ?? leavesIn(added)
+}
+
+/** Returns the single values that were filled into a default such as `{}`, and have no default of their own. */
+export function filledValuesIn(schema: StandardSchema, added: Place): Place[] {
+  const filled = deviationsIn(schema, added)?.filter(
+    ({ place, defaults }) => place !== added && defaults.every(isEmpty),
+  )
+  return filled?.map(({ place }) => place).filter((place) => declarationOf(schema, place) !== 'default') ?? []
+}
+
+/** Undefined if the schema declares no value for this property. */
+function deviationsIn(schema: StandardSchema, added: Place): Deviation[] | undefined {
   const { input, output } = describe(schema)
   const descriptions = declarationsAt(input, added).flat()
-  if (descriptions.length === 0) return leavesIn(added)
+  if (descriptions.length === 0) return undefined
 
   const own = valuesOf(descriptions)
   // The default of a pipe's last step shows only in the output.
   const defaults = own.length > 0 ? own : valuesOf(descriptionsLike(output, added))
-  return defaults.length === 0 ? leavesIn(added) : valuesBeyond(defaults, added, input)
+  return defaults.length === 0 ? undefined : deviationsFrom(defaults, added, input)
 }
 
 /** A default such as `{}` gains the defaults of its properties. */
-function valuesBeyond(defaults: unknown[], place: Place, input: Description): Place[] {
+function deviationsFrom(defaults: unknown[], place: Place, input: Description): Deviation[] {
   if (defaults.some((value) => isSameJson(value, place.value))) return []
   const members = placesAt(place)
-  if (members.length === 0) return [place]
+  if (members.length === 0) return [{ place, defaults }]
 
   return members.flatMap((member) => {
     const parts = defaults.map((value) => Object(value)[member.name])
-    return valuesBeyond([...parts, ...valuesOf(declarationsAt(input, member).flat())], member, input)
+    return deviationsFrom([...parts, ...valuesOf(declarationsAt(input, member).flat())], member, input)
   })
 }
 
@@ -94,7 +112,7 @@ export function declaredNames(schema: StandardSchema): Set<string> {
 const valuesOf = (descriptions: Description[]): unknown[] =>
   descriptions
     .flatMap((one) => [one.default, ...resultOf(one.getDefault), ...resultOf(one.getFallback)])
-    .filter((value) => value !== undefined)
+    .filter((value) => value !== undefined && typeof value !== 'function')
 
 /** The list is empty if the function throws, as a fallback does that expects the issues as its argument. */
 function resultOf(getter: (() => unknown) | undefined): unknown[] {

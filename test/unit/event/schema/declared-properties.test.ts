@@ -50,12 +50,18 @@ describe('a secret that a transform fills in', () => {
     ['a fallback for invalid values', holder(z.string().optional().catch('none')), {}],
     ['a default that is only documented', holder(z.string().optional().meta({ default: 'none' })), {}],
     ['a default in a later step', optional.pipe(z.object({ token: z.string().default('none') })), {}],
+    ['a default for its object', z.object({ card: optional.prefault({}) }), {}],
     ['a record around it', z.record(z.string(), optional), { ada: {} }],
     ['a tuple around it', z.tuple([z.string(), optional]), ['a', {}]],
     ['an intersection around it', z.intersection(optional, z.object({ id: z.number() })), { id: 1 }],
     ['a recursive schema around it', tree, { inner: { inner: { leaf: {} } } }],
   ])('is not stored, with %s', async (_, schema, given) => {
     expect(await storedOrRefused(schema, given)).toEqual(given)
+  })
+
+  it('is told from the values of an async default', async () => {
+    const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
+    expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })
   })
 
   it('is told from a default that depends on the request', async () => {
@@ -85,6 +91,11 @@ describe('an invalid value with a declared fallback', () => {
     ['`null` for a list', z.object({ tags: z.array(z.string()).catch([]) }), { tags: null }],
     ['a list with an invalid item', z.object({ tags: z.array(z.enum(['a'])).catch([]) }), { tags: ['a', 'new'] }],
     ['an object', z.object({ size: z.object({ n: z.number() }).catch({ n: 0 }) }), { size: { n: 'large' } }],
+    [
+      'an object or `null`',
+      z.object({ size: z.object({ n: z.number() }).nullable().catch(null) }),
+      { size: { n: 'large' } },
+    ],
     ['the items of a list', z.object({ all: z.array(channel) }), { all: ['web', 'kiosk', 7, null] }],
     ['a record', z.object({ all: z.record(z.string(), order) }), { all: { ada: kiosk } }],
     ['a renamed field', order.transform((all) => ({ via: all.channel })), kiosk],
