@@ -3,9 +3,21 @@ import { TRIES_ALL } from '../runs.ts'
 import { holds } from '../simulator/holds.ts'
 import { BY_HAND, DONE, type Tally } from './oracle.ts'
 import { plans, type Runner } from './plan.ts'
-import { play } from './play.ts'
+import { play, REPORTED } from './play.ts'
+import { FAILED, KILLED } from './shell.ts'
 
-const PROCEDURES = ['add', 'remove', 'rename', 'split', 'merge', 'canary', 'roll back', 'roll forward', 'repair']
+const PROCEDURES = [
+  'add',
+  'remove',
+  'replace',
+  'rename',
+  'split',
+  'merge',
+  'canary',
+  'roll back',
+  'roll forward',
+  'repair',
+]
 const MODELS: readonly { runner: Runner; histories: number; procedures: readonly string[] }[] = [
   { runner: 'consumer', histories: 25, procedures: [...PROCEDURES, 'move', 'replay'] },
   { runner: 'worker', histories: 20, procedures: PROCEDURES },
@@ -20,7 +32,7 @@ it.each(MODELS)(
     if (process.env['MODEL_TALLY']) process.stdout.write(`${runner}: ${JSON.stringify(Object.fromEntries(tally))}\n`)
     if (!TRIES_ALL) return
 
-    expect(procedures.filter((one) => !tally.has(one))).toEqual([])
+    expect([...procedures, REPORTED, KILLED, FAILED].filter((one) => !tally.has(one))).toEqual([])
     // The model would prove little if the commands left much of the work to the operator.
     expect(tally.get(BY_HAND) ?? 0).toBeLessThan((tally.get(DONE) ?? 0) * 0.03)
   },

@@ -12,6 +12,8 @@ export const DONE = 'pieces that a handler did'
 export const LOOKED_UP = 'events that a command kept, and the operator looked up'
 export const BY_HAND = 'pieces that a command kept, and the operator did by hand'
 
+export const EXPIRED = 'pieces that the operator did by hand, because their outbox rows had expired'
+
 export type Oracle = ReturnType<typeof createOracle>
 
 /**
@@ -43,7 +45,7 @@ export function createOracle({ data, violation, scheduler }: Simulator, tally: T
       const Item = { pk: { S: pieceOf(work, event) }, sk: { S: String(++writes) }, by: { S: by } }
       return { Put: { TableName: 'data', Item } }
     },
-    doByHand: (work: Work, event: Written): void => note(pieceOf(work, event), 'hand', BY_HAND),
+    doByHand: (work: Work, event: Written, how = BY_HAND): void => note(pieceOf(work, event), 'hand', how),
     noteRun: (work: Work): void => void firstRuns.getOrInsert(work, scheduler.now()),
     firstRunOf: (work: Work): number | undefined => firstRuns.get(work),
     /** The work is owed for each event that was written at `from` or later. */

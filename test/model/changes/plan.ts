@@ -18,6 +18,8 @@ export type Arrival = {
 /** One change of the app, from the traffic before it to the last step of its procedures. */
 export type Release = {
   readonly idleMs: number
+  /** How long the dead letters of `before` wait for the change. They can outlive their outbox rows, and ledger rows too. */
+  readonly agedMs: number
   /** Selects the consumer that is edited. */
   readonly part: number
   /** All of them are in one deployment. */
@@ -73,10 +75,11 @@ const heldGroup = fc
   .map((all) => all.map((one, n): Arrival => ({ ...one, group: 'g', ...(n === 0 && { trouble: 'refused' }) })))
 const arrivals = fc.oneof({ weight: 3, arbitrary: fc.array(arrival, { maxLength: 3 }) }, heldGroup)
 
-const edit = fc.record<Edit>({ kind: oneOf('add', 'add', 'remove', 'rename', 'split', 'merge'), nth, types })
+const edit = fc.record<Edit>({ kind: oneOf('add', 'add', 'remove', 'replace', 'rename', 'split', 'merge'), nth, types })
 
 const release = fc.record<Release>({
   idleMs: oneOf(0, 0, 3 * HOUR, 3 * DAY, 60 * DAY),
+  agedMs: oneOf(0, 0, 0, 0, 22 * DAY, 40 * DAY),
   part: oneOf(0, 0, 0, 1, 2),
   edits: fc.array(edit, { minLength: 1, maxLength: 2 }),
   also: oneOf(undefined, undefined, undefined, undefined, 'move', 'move', 'move', 'rename the consumer'),
@@ -93,29 +96,40 @@ const release = fc.record<Release>({
 })
 
 /** The requests that can fail, and about how many of each a history makes. */
-const PLACES = [
+const CONSUMER_PLACES = [
   ['consumer', 'TransactWriteItems', 60],
   ['consumer', 'BatchExecuteStatement', 100],
   ['consumer', 'UpdateItem', 30],
   ['consumer', 'any', 400],
 ] as const
+const OPERATOR_PLACES = [
+  ['operator', 'TransactWriteItems', 8],
+  ['operator', 'UpdateItem', 20],
+  ['operator', 'SendMessageBatch', 8],
+  ['operator', 'any', 2000],
+] as const
 
-const fault = oneOf(...PLACES).chain(([role, op, max]) =>
-  fc.record<Fault>({
-    role: fc.constant(role),
-    op: fc.constant(op),
-    nth: fc.nat({ max }),
-    times: fc.constant(1),
-    kind: oneOf('lost', 'lost', 'dropped', 'crash-before', 'crash-after'),
-    seconds: fc.constant(0),
-  }),
-)
+/** A command retries some requests by itself, so its faults can hit several in a row. */
+const faultsAt = (places: typeof CONSUMER_PLACES | typeof OPERATOR_PLACES, maxLength: number) =>
+  fc.array(
+    oneOf(...places).chain(([role, op, max]) =>
+      fc.record<Fault>({
+        role: fc.constant(role),
+        op: fc.constant(op),
+        nth: fc.nat({ max }),
+        times: role === 'operator' ? oneOf(1, 1, 4) : fc.constant(1),
+        kind: oneOf('lost', 'lost', 'dropped', 'crash-before', 'crash-after'),
+        seconds: fc.constant(0),
+      }),
+    ),
+    { maxLength },
+  )
 
 /** Without bias, because fast-check would otherwise put most faults of a short run on the first requests. */
 export const plans: fc.Arbitrary<Plan> = fc.noBias(
   fc.record<Plan>({
     seed: fc.nat(),
-    faults: fc.array(fault, { maxLength: 6 }),
+    faults: fc.tuple(faultsAt(CONSUMER_PLACES, 6), faultsAt(OPERATOR_PLACES, 10)).map((both) => both.flat()),
     first: fc.array(types, { minLength: 2, maxLength: 3 }),
     releases: fc.array(release, { minLength: 2, maxLength: 4 }),
   }),

@@ -1,13 +1,18 @@
-import { MINUTE } from '../../support/durations.ts'
+import type { VerifyResult } from '../../../src/ops/index.ts'
+import { DAY, MINUTE } from '../../support/durations.ts'
 import type { Simulator } from '../simulator/simulator.ts'
 import { checkResult, finishChange, setAside, tidyUp } from './guide.ts'
-import { add, type Tally } from './oracle.ts'
+import { add, type Tally, type Written } from './oracle.ts'
 import type { Arrival, Plan, Release, Runner } from './plan.ts'
-import { createEditor, type Editor, isSwap, type Version, worksOf } from './versions.ts'
+import { ask } from './shell.ts'
+import { createEditor, type Editor, type Version, worksOf } from './versions.ts'
 import { openWorld, Violated, type World } from './world.ts'
 
+/** A failing event is a dead letter by then. */
+const RETRIES_MS = 20 * MINUTE
 const HEALTHY: Arrival = { group: undefined, type: 't', trouble: undefined, nth: 0 }
 const MAX_PARTS = 3
+export const REPORTED = 'missed events that had to be reported'
 
 /** Plays one history, and counts in `tally` what it was made of. */
 export async function play(runner: Runner, plan: Plan, tally: Tally): Promise<Simulator> {
@@ -19,6 +24,7 @@ export async function play(runner: Runner, plan: Plan, tally: Tally): Promise<Si
     await world.deploy(version)
     await warmUp(world)
     for (const release of plan.releases) version = await playRelease(world, editor, version, release)
+    await idleWithoutAlarm(world, DAY)
   } catch (error) {
     if (!(error instanceof Violated)) throw error
   }
@@ -31,16 +37,29 @@ async function warmUp(world: World): Promise<void> {
   await world.calm()
 }
 
+/** Between releases, no event is lost. The verifier's first scan must show that, whatever it had stored. */
+async function idleWithoutAlarm(world: World, ms: number): Promise<void> {
+  const metrics = await world.idle(ms)
+  if (ms >= DAY && metrics.some((unaccounted) => unaccounted !== 0))
+    world.simulator.violation(`all work is done or stored, but the verifier reports ${metrics.join(', ')} events`)
+  await world.pass(0)
+}
+
 /** Returns the version that is deployed at the end. */
 async function playRelease(world: World, editor: Editor, old: Version, planned: Release): Promise<Version> {
   const { oracle, runner, now } = world
-  if (planned.idleMs > 0) await world.idle(planned.idleMs)
-  const begunAt = now()
+  if (planned.idleMs > 0) await idleWithoutAlarm(world, planned.idleMs)
+  let begunAt = now()
   await world.traffic(planned.traffic.before, worksOf(old), MINUTE)
+  if (planned.agedMs > 0) {
+    await world.pass(RETRIES_MS)
+    await idleWithoutAlarm(world, planned.agedMs)
+    begunAt = now()
+  }
   const { next, release } = await prepare(world, editor, old, planned)
 
   const deployedAt = now()
-  await rollOut(world, old, next, release)
+  const duringRollback = await rollOut(world, old, next, release)
 
   const rollback = release.rollback && (release.rollback.returns ? 'returned' : 'stays')
   const [last, other] = rollback === 'stays' ? [old, next] : [next, old]
@@ -50,10 +69,13 @@ async function playRelease(world: World, editor: Editor, old: Version, planned: 
   for (const work of worksOf(last).filter((one) => !worksOf(old).includes(one)))
     oracle.owe(work, runner === 'worker' ? (oracle.firstRunOf(work) ?? now()) : from)
   const sendsMissed = backfills || release.overlapMs > 0 || rollback === 'stays'
-  await finishChange(world, { last, other, from, sendsMissed, rollback })
+  const beforeSending = () => expectReported(world, last, duringRollback)
+  await finishChange(world, { last, other, from, sendsMissed, rollback, beforeSending })
 
   await warmUp(world)
-  await audit(world, last)
+  // In the canary of a move, `verify` takes a handler that has moved for a second former name of a renamed one.
+  const isCanaryOfMove = next.parts.length > old.parts.length && release.overlapMs > 0
+  await audit(world, last, rollback !== undefined || isCanaryOfMove)
   return last
 }
 
@@ -70,16 +92,11 @@ async function prepare(world: World, editor: Editor, old: Version, planned: Rele
   const needsTidying = renamesConsumer || made.includes('split') || made.includes('merge')
   if (needsTidying && planned.isTidy && moved === undefined) await tidyUp(world, old)
 
-  // An exception of the guarantees: a worker cannot send the events that a handler has missed in the place of another.
-  const isWorkerSwap = (from: Version, to: Version): boolean => runner === 'worker' && isSwap(from, to)
-  const swapsBack = planned.rollback?.returns === false && isWorkerSwap(next, old)
-  const mayRollBack = moved === undefined && !isWorkerSwap(old, next) && !swapsBack
-  const overlapMs = isWorkerSwap(old, next) ? 0 : planned.overlapMs
-  return { next, release: { ...planned, overlapMs, rollback: mayRollBack ? planned.rollback : undefined } }
+  return { next, release: { ...planned, rollback: moved === undefined ? planned.rollback : undefined } }
 }
 
-/** The deployment, with its canary, its rollback and its return. */
-async function rollOut(world: World, old: Version, next: Version, release: Release): Promise<void> {
+/** The deployment, with its canary, its rollback and its return. Returns the events from late in a long rollback. */
+async function rollOut(world: World, old: Version, next: Version, release: Release): Promise<readonly Written[]> {
   const { overlapMs, rollback, traffic } = release
   const deploy = async (version: Version, after: readonly Arrival[], meanwhile?: () => Promise<void>) => {
     await world.deploy(version, meanwhile)
@@ -91,23 +108,45 @@ async function rollOut(world: World, old: Version, next: Version, release: Relea
   if (overlapMs > 0) add(world.tally, 'canary')
   const canary = () => world.traffic(traffic.during, [...worksOf(old), ...worksOf(next)], overlapMs)
   await deploy(next, traffic.after, overlapMs > 0 ? canary : undefined)
-  if (rollback === undefined) return
+  if (rollback === undefined) return []
 
   add(world.tally, 'roll back')
   await deploy(old, [])
   if (rollback.lastsMs > 0) await world.idle(rollback.lastsMs)
   if (rollback.returns) await setAside(world, next, old)
+  const { written } = world.oracle
+  const earlier = written.length
   await world.traffic([HEALTHY, ...traffic.rolledBack], worksOf(old), 5 * MINUTE)
-  if (!rollback.returns) return
+  if (!rollback.returns) return []
+  const late = rollback.lastsMs > 0 ? written.slice(earlier) : []
 
   add(world.tally, 'roll forward')
   await deploy(next, traffic.returned)
+  return late
+}
+
+/** Work that a rollback of hours has left out must fail `verify` and fire the alarm, whichever names came and went. */
+async function expectReported(world: World, version: Version, events: readonly Written[]): Promise<void> {
+  const { oracle, simulator, tally } = world
+  const missed = events.filter((event) =>
+    worksOf(version).some((work) => work.type === event.type && !oracle.isDone(work, event)),
+  )
+  if (missed.length === 0) return
+
+  add(tally, REPORTED, missed.length)
+  const [unverified = 0] = await world.idle(DAY)
+  const { events: listed } = await ask<VerifyResult>(world, 'verify')
+  const unlisted = missed.filter(({ id }) => !listed.some((one) => one.id === id)).map(({ name }) => name)
+  if (unlisted.length > 0) simulator.violation(`verify does not list the missed ${unlisted.join(', ')}`)
+  if (unverified < missed.length)
+    simulator.violation(`the verifier reports ${unverified} of ${missed.length} missed events`)
+  await world.pass(0)
 }
 
 /** At the end of a release, all work that is owed is done, and the commands have nothing to report. */
-async function audit(world: World, version: Version): Promise<void> {
+async function audit(world: World, version: Version, mayListDoneWork: boolean): Promise<void> {
   const { oracle, simulator, story } = world
-  const objections = await checkResult(world, version)
+  const objections = await checkResult(world, version, mayListDoneWork)
   const missing = oracle.missing(worksOf(version))
   if (missing.length > 0) simulator.violation(`never done: ${missing.join(', ')}. ${objections.join(' ')}`)
   else if (objections.length > 0) simulator.violation(`all work is done, but ${objections.join(' ')}`)

@@ -1,20 +1,35 @@
-import { add, LOOKED_UP } from './oracle.ts'
+import { MINUTE } from '../../support/durations.ts'
+import { add, EXPIRED, LOOKED_UP } from './oracle.ts'
 import type { Doer } from './versions.ts'
 import type { World } from './world.ts'
 
 const WORKER_FLAGS = ' --worker-source shop --ledger-table ledger'
 const USAGE_ERROR = 2
-export const EVENT_ID = /[0-9a-f-]{36}/g
+export const KILLED = 'commands that were killed'
+export const FAILED = 'commands that failed'
+const EVENT_ID = /[0-9a-f-]{36}/g
 
-/** Types a command with `--json`. One that the CLI rejects is a violation, because the guide has asked for it. */
+/**
+ * Types a command with `--json`. One that the CLI rejects is a violation, because the guide has asked for it. The operator
+ * repeats a command that was killed, or that a fault has made fail. Exit code 0 is believed, whatever has happened.
+ */
 export async function ask<Result>(world: World, line: string): Promise<Result & { readonly code: number }> {
   const { story, runner, simulator, tally } = world
-  const { out, err, code } = await world.type(`${line}${runner === 'worker' ? WORKER_FLAGS : ''} --json`)
-  story.tell('operator', () => namesIn(world, `$ ${line} → exit ${code}`))
+  const { typed, hadFault } = await world.type(`${line}${runner === 'worker' ? WORKER_FLAGS : ''} --json`)
+  const ending = typed === undefined ? 'killed' : `exit ${typed.code}${hadFault ? ', after a fault' : ''}`
+  story.tell('operator', () => namesIn(world, `$ ${line} → ${ending}`))
   add(tally, 'commands')
-  if (code === USAGE_ERROR) simulator.violation(`${line} was rejected: ${err}`)
+
+  if (typed === undefined || (hadFault && typed.code !== 0)) {
+    add(tally, typed === undefined ? KILLED : FAILED)
+    world.interrupted.push(line)
+    await world.pass(MINUTE)
+    return ask(world, line)
+  }
+
+  if (typed.code === USAGE_ERROR) simulator.violation(`${line} was rejected: ${typed.err}`)
   await world.pass(0)
-  return { ...JSON.parse(out), code }
+  return { ...JSON.parse(typed.out), code: typed.code }
 }
 
 export const namesIn = ({ story }: World, text: string): string => text.replace(EVENT_ID, story.nameOf)
@@ -38,4 +53,13 @@ export function lookUp({ oracle, tally, story }: World, doer: Doer, ids: readonl
     }
   }
   return done
+}
+
+/** Does the work of `doer` for events that no command can send any more, unless the app's data shows that it is done. */
+export function doExpired({ oracle, story }: World, doer: Doer, ids: readonly string[]): void {
+  for (const event of oracle.written.filter(({ id }) => ids.includes(id)))
+    for (const work of doer.works.filter((one) => one.type === event.type && !oracle.isDone(one, event))) {
+      story.tell('operator', `does "${oracle.pieceOf(work, event)}" by hand`)
+      oracle.doByHand(work, event, EXPIRED)
+    }
 }

@@ -14,7 +14,8 @@ export type Part = { readonly doers: readonly Doer[]; readonly isEnabled: boolea
 export type Version = { readonly consumer: string; readonly parts: readonly Part[] }
 
 export type Edit = {
-  readonly kind: 'add' | 'remove' | 'rename' | 'split' | 'merge'
+  /** `replace` puts new work in the place of a handler. */
+  readonly kind: 'add' | 'remove' | 'replace' | 'rename' | 'split' | 'merge'
   /** Selects the handler, or the part that gets a new one. */
   readonly nth: number
   /** The types of a new handler's works. */
@@ -35,17 +36,6 @@ export function worksOf(version: Version): readonly Work[] {
 /** The handlers of `version` that `other` lacks. */
 export function onlyIn(version: Version, other: Version): Handlers {
   return new Map([...doersOf(version)].filter(([name]) => !doersOf(other).has(name)))
-}
-
-/** Whether new work has taken the place of a handler, with no more new names for its type than old ones. */
-export function isSwap(old: Version, next: Version): boolean {
-  return TYPES.some((type) => {
-    const takers = (handlers: Handlers) =>
-      [...handlers.values()].filter(({ works }) => works.some((one) => one.type === type))
-    const [gone, arrived] = [takers(onlyIn(old, next)), takers(onlyIn(next, old))]
-    const hasNewWork = arrived.some(({ works }) => works.some((work) => !worksOf(old).includes(work)))
-    return hasNewWork && arrived.length <= gone.length
-  })
 }
 
 export function describeVersion({ consumer, parts }: Version): string {
@@ -75,6 +65,7 @@ export function createEditor() {
     const fitting = free.filter((doer) => kind !== 'split' || doer.works.length > 1)
     const [one, other] = [0, 1].map((step) => fitting[(nth + step) % fitting.length])
     if (one === undefined || other === undefined) return { gone: [], added: [] }
+    if (kind === 'replace') return { gone: [one], added: [create(types)] }
     if (kind === 'rename') return { gone: [one], added: [doerOf(one.works)] }
     if (kind === 'split') return { gone: [one], added: [doerOf(one.works.slice(0, 1)), doerOf(one.works.slice(1))] }
     if (one === other) return { gone: [], added: [] }

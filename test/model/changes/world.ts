@@ -1,4 +1,5 @@
-import { type OutboxParameter, SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
+import { type OutboxParameter, pickOpsFields, SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
+import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
 import { encodeSent, queueHash } from '../../../src/table/sent.ts'
@@ -6,6 +7,7 @@ import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { bodyFor, eventId } from '../../support/identity.ts'
 import { relayedRow, row } from '../../support/outbox-rows.ts'
 import { runLine, type Typed } from '../procedures/harness/shell.ts'
+import type { Process } from '../simulator/process.ts'
 import { openSimulator, REGION, START, silent } from '../simulator/simulator.ts'
 import { nameOf } from '../simulator/site.ts'
 import { createTranscript } from '../simulator/transcript.ts'
@@ -18,6 +20,9 @@ import { describeVersion, TYPES, type Version, type Work } from './versions.ts'
 /** Longer than a visibility timeout, a lease or a backoff. */
 const CALM_MS = 4 * MINUTE
 const KEEP_RELAYED_MS = 21 * DAY
+
+/** How a command has ended. `typed` is undefined if it was killed. */
+type Ended = { readonly typed: Typed | undefined; readonly hadFault: boolean }
 
 export type World = ReturnType<typeof openWorld>
 
@@ -41,6 +46,12 @@ export function openWorld(runner: Runner, { seed, faults }: Plan, tally: Tally) 
       changedAt = now()
     })
   simulator.onStop((process, why) => process.role === 'consumer' && story.tell(process.name, `† ${why}`))
+  /** The process of the last command, once it has stopped. */
+  let stopped: { readonly process: Process; readonly isKilled: boolean } | undefined
+  simulator.onStop((process, why) => {
+    if (process.role === 'operator') stopped = { process, isKilled: why !== 'its command has ended' }
+  })
+  const hadFault = (): boolean => stopped !== undefined && simulator.wire.met(stopped.process).length > 0
 
   const until = async (isOver: () => boolean, ms: number): Promise<void> => {
     await scheduler.run(() => isOver() || violations.length > 0, now() + ms)
@@ -100,6 +111,39 @@ export function openWorld(runner: Runner, { seed, faults }: Plan, tally: Tally) 
   }
   const region = { region: REGION, catchUpSweeper, parameters, createdAt: () => START - DAY }
 
+  /** Lets time pass until the action has returned. Returns undefined if it was given up first. */
+  const perform = async <Result>(what: string, action: () => Promise<Result>, isGivenUp = () => false) => {
+    let running: Promise<Result> | undefined
+    let isOver = false
+    scheduler.in(0, () => {
+      running = action()
+      void Promise.allSettled([running]).then(() => (isOver = true))
+    })
+    await until(() => isOver || isGivenUp(), HOUR)
+    if (!isOver && !isGivenUp()) throw new Error(`${what} did not end within an hour`)
+    return isOver ? running : undefined
+  }
+
+  /** Invokes the verifier, which does not know a worker's ledger. Returns the metric behind the alarm `Unverified`. */
+  const unverified = async (): Promise<number> => {
+    const result = await perform('the verifier', async () => {
+      await catchUpSweeper()
+      const process = simulator.spawn('sweeper')
+      const clients = { dynamo: dynamo.clientFor(process), sqs: sqs.clientFor(process), clock: process.clock }
+      const system = { ...clients, outboxTable: 'outbox', consumers: runners.parameters().map(pickOpsFields) }
+      return runVerifier(system, { until: now() + HOUR, queueUrls: runners.queues.map(({ url }) => url) })
+    })
+    story.tell('verifier', `${result?.unaccounted} unaccounted`)
+    add(tally, 'runs of the verifier')
+    return result?.unaccounted ?? Number.NaN
+  }
+
+  const expire = (): void => {
+    for (const table of [outbox, ledger])
+      for (const { pk, sk, expires } of table.items())
+        if (Number(expires?.N) * 1000 <= now()) table.delete(pk?.S ?? '', sk?.S)
+  }
+
   return {
     runner,
     simulator,
@@ -108,6 +152,9 @@ export function openWorld(runner: Runner, { seed, faults }: Plan, tally: Tally) 
     tally,
     now,
     pass,
+    unverified,
+    /** The commands that were killed or have failed, since the last check of a result. */
+    interrupted: [] as string[],
     fix: (): void => app.troubles.clear(),
     /** Lets the events arrive evenly within `ms`. Their troubles hit some of these works. */
     traffic: async (arrivals: readonly Arrival[], works: readonly Work[], ms: number): Promise<void> => {
@@ -130,24 +177,33 @@ export function openWorld(runner: Runner, { seed, faults }: Plan, tally: Tally) 
       while (now() < begun + HOUR && now() < Math.max(begun, changedAt) + CALM_MS)
         await pass(Math.max(begun, changedAt) + CALM_MS - now())
     },
-    /** Lets a long time pass without events. TTL then deletes what has expired. */
-    idle: async (ms: number): Promise<void> => {
-      runners.rest()
-      await pass(ms)
-      for (const table of [outbox, ledger])
-        for (const { pk, sk, expires } of table.items())
-          if (Number(expires?.N) * 1000 <= now()) table.delete(pk?.S ?? '', sk?.S)
-      runners.run(live as Version)
+    /**
+     * Lets a long time pass without events. TTL deletes what has expired, and the verifier runs on the first two days
+     * and at the end. Returns the value of the alarm's metric after each of its runs.
+     */
+    idle: async (ms: number): Promise<readonly number[]> => {
+      const start = now()
+      const metrics: number[] = []
+      for (const time of [DAY, 2 * DAY + HOUR].filter((one) => one < ms).concat(ms)) {
+        runners.rest()
+        await pass(Math.max(0, start + time - now()))
+        expire()
+        runners.run(live as Version)
+        // The verifier would otherwise report that the worker has stopped.
+        if (runner === 'worker') await pass(MINUTE)
+        metrics.push(await unverified())
+      }
+      return metrics
     },
     /** Types what follows `dynamodb-outbox`. */
-    type: async (line: string): Promise<Typed> => {
-      let typed: Typed | undefined
-      scheduler.in(0, async () => {
-        typed = await runLine(simulator, region, line)
-      })
-      await until(() => typed !== undefined, HOUR)
-      if (typed === undefined) throw new Error(`${line} did not end within an hour`)
-      return typed
+    type: async (line: string): Promise<Ended> => {
+      stopped = undefined
+      const typed = await perform(
+        line,
+        () => runLine(simulator, region, line),
+        () => stopped?.isKilled === true,
+      )
+      return { typed, hadFault: hadFault() }
     },
   }
 }
