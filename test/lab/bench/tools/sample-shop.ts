@@ -12,8 +12,8 @@ import { openSampleTable } from './sample-table.ts'
 const HANDLERS = ['pay', 'ship', 'mail']
 export const KEPT_MS = 21 * DAY
 const LEDGER_KEPT_MS = 30 * DAY
-const ROW_BYTES = 675
-const GROUP_SIZE = 4
+export const ROW_BYTES = 675
+export const GROUP_SIZE = 4
 
 type SampleEvent = { readonly sentAt: number; readonly row: DynamoItem; readonly results: readonly DynamoItem[] }
 

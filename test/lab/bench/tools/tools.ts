@@ -6,11 +6,23 @@ import { itemSize } from '../../../../src/transaction/check-transaction.ts'
 import { HOUR } from '../../../support/durations.ts'
 import { openWiredShop } from '../../../support/setups/wired-shop.ts'
 import type { Figure, Part, Say } from '../figure.ts'
-import { expectCount, groupName, openSampleShop, RATES } from './sample-shop.ts'
+import type { Timed } from './machine.ts'
+import { expectCount, GROUP_SIZE, groupName, openSampleShop, RATES } from './sample-shop.ts'
 import { measureVerifier } from './verifier.ts'
 
-/** Large enough that the start of a scan, which is not yet parallel, counts for little. */
-const SAMPLE_MEGABYTES = 520
+/** A scan is not parallel at its start. The difference of two samples keeps that time out of the extrapolation. */
+const SAMPLE_MEGABYTES = { large: 520, small: 65 }
+/** `atMost` is in hours, at 50 events a second. */
+const COMMANDS = {
+  repairPlan: { label: 'verify --repair --from 1h, dry run', atMost: 0.38 },
+  repair: { label: 'verify --repair --from 1h', atMost: 0.7 },
+  replayCount: { label: 'replay --from 2h, a count', atMost: 0.38 },
+  replaySend: { label: 'replay --from 2h, sending', atMost: 1.05 },
+  search: { label: 'search --from 2h', atMost: 0.38 },
+  forgetScan: { label: 'forget --scan', atMost: 0.62 },
+}
+type Command = keyof typeof COMMANDS
+
 const AGREED = { onEstimate: () => true }
 const BY = { by: 'bench' }
 
@@ -25,47 +37,58 @@ export const measureTools: Part = async (say) => [
 ]
 
 async function measureCommands(say: Say): Promise<readonly Figure[]> {
-  const shop = await openSampleShop(SAMPLE_MEGABYTES)
+  const large = await timeCommands(SAMPLE_MEGABYTES.large, say)
+  const small = await timeCommands(SAMPLE_MEGABYTES.small, () => {})
+
+  return Object.entries(COMMANDS).flatMap(([key, { label, atMost }]) => {
+    const at = (rate: number, unit: 'seconds' | 'requests'): number => {
+      const [more = Number.NaN, less = Number.NaN] = [large, small].map(({ times }) => times.get(key)?.[unit])
+      return less + ((more - less) * (rate - small.rate)) / (large.rate - small.rate)
+    }
+    return [
+      ...RATES.map((rate) => ({
+        key: `${key}Hours${rate}`,
+        label: `${label}, at ${rate} a second: hours`,
+        value: at(rate, 'seconds') / 3600,
+        bound: { atMost: (atMost * rate) / 50 },
+      })),
+      { key: `${key}Requests50`, label: '  requests at 50 a second', value: at(50, 'requests') },
+    ]
+  })
+}
+
+/** Runs each command on one sample, and checks that it has covered all events of its period. */
+async function timeCommands(megabytes: number, say: Say) {
+  const shop = await openSampleShop(megabytes)
   const events = await shop.fill(3 * HOUR)
   const since = (hours: number) => {
     const from = shop.now() - hours * HOUR
     return { from, events: events.filter(({ sentAt }) => sentAt >= from) }
   }
 
-  const figures: Figure[] = []
-  /** `atMost` is in hours, for the first of the rates. */
-  const measure = async (
-    [key, label, atMost]: readonly [string, string, number],
-    expected: number,
-    command: (system: OutboxSystem) => Promise<number | undefined>,
-  ): Promise<void> => {
+  const times = new Map<string, Timed<unknown>>()
+  const measure = async (key: Command, expected: number, run: (system: OutboxSystem) => Promise<number | undefined>) => {
+    const { label } = COMMANDS[key]
     say(label)
-    const { result, seconds, requests } = await shop.time(1, command)
-    expectCount(label, result, expected)
+    const timed = await shop.time(1, run)
+    expectCount(label, timed.result, expected)
     shop.queue.purge()
-    for (const rate of RATES)
-      figures.push({
-        key: `${key}Hours${rate}`,
-        label: `${label}, at ${rate} a second: hours`,
-        value: (seconds * rate) / shop.rate / 3600,
-        bound: { atMost: (atMost * rate) / 50 },
-      })
-    figures.push({ key: `${key}Requests50`, label: '  requests at 50 a second', value: (requests * 50) / shop.rate })
+    times.set(key, timed)
   }
 
   const { from, events: recent } = since(2)
   const search = { from, source: 'shop', data: false, limit: 50_000 }
-  await measure(['search', 'search --from 2h', 0.37], recent.length, async (system) => {
+  await measure('search', recent.length, async (system) => {
     return (await searchEvents(checkSystem('search', system), search)).events.length
   })
   const replaying = { ...AGREED, ...BY, from, source: 'shop', handlers: ['c/ship'] }
-  await measure(['replayCount', 'replay --from 2h, a count', 0.37], recent.length, async (system) => {
+  await measure('replayCount', recent.length, async (system) => {
     return (await replay(system, { ...replaying, dryRun: true })).replayed
   })
-  await measure(['replaySend', 'replay --from 2h, sending', 1.1], recent.length, async (system) => {
+  await measure('replaySend', recent.length, async (system) => {
     return (await replay(system, replaying)).replayed
   })
-  await measure(['forgetScan', 'forget --scan', 0.6], 4, async (system) => {
+  await measure('forgetScan', GROUP_SIZE, async (system) => {
     const customer = { source: 'shop', group: groupName(1) }
     return (await forget(system, customer, { ...BY, scanLedgers: true, dryRun: true, listEvents: true })).events?.length
   })
@@ -73,13 +96,13 @@ async function measureCommands(say: Say): Promise<readonly Figure[]> {
   const purged = since(1)
   for (const { lose } of purged.events) lose()
   const repair = { ...AGREED, from: purged.from, afterSeconds: 0, repair: BY }
-  await measure(['repairPlan', 'verify --repair --from 1h, dry run', 0.38], purged.events.length, async (system) => {
+  await measure('repairPlan', purged.events.length, async (system) => {
     return (await verify(system, { ...repair, dryRun: true })).planned?.repaired
   })
-  await measure(['repair', 'verify --repair --from 1h', 0.7], purged.events.length, async (system) => {
+  await measure('repair', purged.events.length, async (system) => {
     return (await verify(system, repair)).repaired
   })
-  return figures
+  return { rate: shop.rate, times }
 }
 
 /** The stack of an error in a bundled function. The ledger stores it, so its size must not depend on the checkout. */
@@ -107,7 +130,7 @@ async function measureFailure(): Promise<readonly Figure[]> {
       key: 'failureWriteUnits',
       label: 'a failing handler: write units in the ledger',
       value: units + indexWrites,
-      bound: { atMost: 80 },
+      bound: { atMost: 70 },
     },
     { key: 'failureIndexWrites', label: '  of these, in its index', value: indexWrites, bound: { atMost: 19 } },
   ]

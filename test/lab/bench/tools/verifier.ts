@@ -6,12 +6,12 @@ import { readVerifierState } from '../../../../src/ops/verify/dynamo-verifier-st
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { DAY, HOUR } from '../../../support/durations.ts'
 import type { Figure, Part } from '../figure.ts'
-import { expectCount, KEPT_MS, openSampleShop, RATES } from './sample-shop.ts'
+import { expectCount, KEPT_MS, openSampleShop, RATES, ROW_BYTES } from './sample-shop.ts'
 
 /** Lambda gives a function a whole core at this memory size. */
 const WHOLE_CORE_MB = 1769
-/** Each sample has 10,000 to 30,000 events to look up, and is just large enough to be cut into segments. */
-const SAMPLE_MEGABYTES = { daily: 65, all: 17 }
+/** Each sample is as large as it must be to have this many events to look up. */
+const EVENTS = 27_000
 
 type Scan = { readonly reachMs: number; readonly handlers?: number; readonly memoryMb?: number }
 
@@ -24,7 +24,7 @@ const reachOf = (scanDays: number): number => (1 + Math.max(1, scanDays) + scanD
 /** The days that the verifier needs for this scan, for each event a second. */
 async function daysPerRate({ reachMs, handlers, memoryMb = VERIFIER.memoryMb }: Scan): Promise<number> {
   const isDaily = reachMs < KEPT_MS
-  const shop = await openSampleShop(SAMPLE_MEGABYTES[isDaily ? 'daily' : 'all'], handlers)
+  const shop = await openSampleShop((EVENTS * ROW_BYTES * KEPT_MS) / reachMs / 1024 ** 2, handlers)
   const scan = async (system: OutboxSystem) => {
     const report = await runVerifier(system, { until: shop.now() + DAY, queueUrls: [shop.queue.url] })
     if (report.unaccounted + report.unchecked.length > 0)
@@ -77,12 +77,12 @@ export const measureVerifier: Part = async (say) => {
       key: `verifierHours${rate}`,
       label: `the verifier's scan, at ${rate} a second: hours of running`,
       value: settledHours(rate),
-      bound: { atMost: rate === 50 ? 1.7 : 40 },
+      bound: { atMost: rate === 50 ? 1.8 : (lateDays * WORKING_SECONDS_A_DAY) / 3600 },
     })),
     limit('', 'the verifier keeps up with: events a second', long, ofDoctor(3)),
     limit('OneHandler', '  with one handler', longForOne, ofDoctor(1)),
-    limit('All', '  if it looks up all events', all, 90),
-    limit('Core', `  with ${WHOLE_CORE_MB} MB`, longOnCore, 1200),
+    limit('All', '  if it looks up all events', all, 110),
+    limit('Core', `  with ${WHOLE_CORE_MB} MB`, longOnCore, 1100),
     limit('CoreAll', '  with that, if it looks up all events', allOnCore, 250),
   ]
 }
