@@ -67,7 +67,11 @@ async function timeCommands(megabytes: number, say: Say) {
   }
 
   const times = new Map<string, Timed<unknown>>()
-  const measure = async (key: Command, expected: number, run: (system: OutboxSystem) => Promise<number | undefined>) => {
+  const measure = async (
+    key: Command,
+    expected: number,
+    run: (system: OutboxSystem) => Promise<number | undefined>,
+  ) => {
     const { label } = COMMANDS[key]
     say(label)
     const timed = await shop.time(1, run)

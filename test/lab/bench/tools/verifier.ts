@@ -10,8 +10,8 @@ import { expectCount, KEPT_MS, openSampleShop, RATES, ROW_BYTES } from './sample
 
 /** Lambda gives a function a whole core at this memory size. */
 const WHOLE_CORE_MB = 1769
-/** Each sample is as large as it must be to have this many events to look up. */
-const EVENTS = 27_000
+/** Each sample has about this many events to look up. The 2 puts the start of the period between two groups. */
+const EVENTS = 27_002
 
 type Scan = { readonly reachMs: number; readonly handlers?: number; readonly memoryMb?: number }
 
