@@ -35,7 +35,7 @@ const ROWS_FOR_UNIT = 8
 /**
  * The verifier's Scan pages are made large enough to cover the outbox table in this many requests. Otherwise a low read
  * rate limit could shrink the pages so much that the Scan never finishes. At 20 requests per second, 500,000 requests
- * take about seven hours, half of the verifier's daily run time.
+ * take about seven hours, well within the verifier's daily run time.
  */
 const MAX_PAGES = 500_000
 

@@ -55,7 +55,7 @@ it.each<[string, number, Record<string, object>]>([
   [
     'at more than a quarter of its capacity if the scan would otherwise take over a day',
     500,
-    { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 51_840 }) },
+    { outbox: provisioned(40, { TableSizeBytes: 20 * 8192 * 69_120 }) },
   ],
   ['at full speed if the table has no throughput limit', 0, { outbox: onDemand(-1), ledger: provisioned(4) }],
   ['at full speed if DescribeTable is denied', 0, { ledger: provisioned(4) }],
