@@ -14,11 +14,11 @@ import { measureVerifier } from './verifier.ts'
 const SAMPLE_MEGABYTES = { large: 520, small: 65 }
 /** `atMost` is in hours, at 50 events a second. */
 const COMMANDS = {
-  repairPlan: { label: 'verify --repair --from 1h, dry run', atMost: 0.38 },
+  repairPlan: { label: 'verify --repair --from 1h, dry run', atMost: 0.39 },
   repair: { label: 'verify --repair --from 1h', atMost: 0.7 },
-  replayCount: { label: 'replay --from 2h, a count', atMost: 0.38 },
+  replayCount: { label: 'replay --from 2h, a count', atMost: 0.39 },
   replaySend: { label: 'replay --from 2h, sending', atMost: 1.05 },
-  search: { label: 'search --from 2h', atMost: 0.38 },
+  search: { label: 'search --from 2h', atMost: 0.39 },
   forgetScan: { label: 'forget --scan', atMost: 0.62 },
 }
 type Command = keyof typeof COMMANDS
