@@ -125,8 +125,8 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await placeInGroup(shop, 'next')
     const missed = shop.record.compare().never.filter((text) => text.startsWith('confirm'))
 
-    const page = await shop.read(PAGE, { ...NAMES, '2h': '2h --out-of-order' })
-    const { words } = await page.next('verify --after-seconds 0 --repair --yes', 1)
+    const page = await shop.read(PAGE, { ...NAMES, '2h --scan': '2h --scan --out-of-order' })
+    const { words } = await page.next('verify --after-seconds 0 --repair --from 2h --yes', 1)
     expect(words).toContain(idOf(shop, 'retrying'))
     expect(words).toContain('shop/confirm did not get')
     await page.next('replay --missing')
@@ -206,7 +206,8 @@ describe('two days after a purge, an event whose handler had paid and then throw
     shop.queuesOf('shop').queue.purge()
     await shop.pass(2 * DAY)
     shop.fix()
-    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
+    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`, { '2h': '3d', '1d': '4d' })
+    page.says("Set `--from` to a time before the queue's oldest message was sent")
     expect((await page.next('verify', 1)).words).toContain(idOf(shop, 'paid'))
     return { shop, page }
   }
