@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { HOUR, MINUTE } from '../../support/durations.ts'
-import { openShop, SEEDS, type Shop } from './harness/shop.ts'
-import { openRenaming, printed } from './renaming.ts'
+import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openRenaming, printed, RUNNERS } from './renaming.ts'
 import { openWorkerShop, WORKER_FLAGS } from './worker-shop.ts'
 
 const SECTION = 'guides/changes.md#rename-a-handler'
@@ -157,4 +157,36 @@ it('a paused handler is renamed, and every command names the pause that its even
   await site.shop.pass(10 * MINUTE, 0)
   expect(site.effects().sort()).toEqual(['confirm a', 'confirm b', 'confirm before'])
   await site.expectCalm()
+})
+
+describe.each(RUNNERS)('in a %s, no command and no alarm follows', (runner) => {
+  it.each([
+    ['a rename', ['charge', 'send:mail'], 'mail b'],
+    ['a rename with an addition', ['charge', 'send:mail', 'index'], 'index b'],
+    ['a removal', ['charge'], 'charge b'],
+  ])('%s', async (_, next, effect) => {
+    const site = await openRenaming(runner, ['charge', 'mail'])
+    await site.write('a')
+    await site.deploy(next)
+    await site.write('b')
+    await site.expectCalm()
+    await site.type('verify --after-seconds 0')
+    expect(site.effects()).toContain(effect)
+    expect(site.effects().filter((one) => one.endsWith(' a'))).toEqual(['charge a', 'mail a'])
+  })
+})
+
+it('a timer from before a rename runs in the new name, without a command or an alarm', async () => {
+  const site = await openRenaming('consumer', ['mail'])
+  const { shop } = site
+  await site.write('a')
+  await shop.perform(() =>
+    shop.publish(eventOf('order.placed', { name: 'timer', n: 2 }, { deliverAt: shop.now() + 3 * HOUR })),
+  )
+  await site.deploy(['send:mail'])
+  await site.write('b')
+  await shop.pass(3 * HOUR, 0)
+  await site.expectCalm()
+  await site.type('verify --after-seconds 0')
+  expect(site.effects()).toEqual(['mail a', 'mail b', 'mail timer'])
 })

@@ -130,7 +130,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
 type Status = ApiResponses['status'] | undefined
 
 function isPaused(name: string, status: Status): boolean {
-  return status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`)) === true
+  return status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`) || pause.heirs?.includes(name)) === true
 }
 
 function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
