@@ -16,8 +16,8 @@ export function useAbsent(handler: string | undefined): AbsentHandler | undefine
   return useContext(StatusContext).status?.absent?.find(({ name }) => name === handler)
 }
 
-/** The pauses of a handler, and of its consumer. */
+/** The pauses of a handler, of its consumer, and of a name whose place it has taken. */
 export function usePauses(handler: string): readonly PauseState[] {
   const { pauses = [] } = useContext(StatusContext).status ?? {}
-  return pauses.filter(({ name }) => `${handler}/`.startsWith(`${name}/`))
+  return pauses.filter(({ name, heirs }) => `${handler}/`.startsWith(`${name}/`) || heirs?.includes(handler))
 }

@@ -33,11 +33,12 @@ export async function countPausedEvents(
   status: Status,
   dev: DevTools | undefined,
 ): Promise<PausedEvents | undefined> {
-  const names = status.pauses.map(({ name }) => name)
-  if (names.length === 0) return undefined
+  const { pauses } = status
+  if (pauses.length === 0) return undefined
 
   const deliveries = dev && (await readDeliveries(system, dev))
-  const count = (paused: readonly string[]): Counts => {
+  const count = (some: Status['pauses']): Counts => {
+    const paused = some.flatMap(({ name, heirs = [] }) => [name, ...heirs])
     const { all, unstarted } = countQueued(system, status, paused)
     if (deliveries === undefined || all.bound === 'at-least') return { all, unstarted }
 
@@ -49,8 +50,8 @@ export async function countPausedEvents(
     return { all: countOf(waiting), unstarted: countOf(waiting.filter(({ state }) => state === 'not started')) }
   }
 
-  const byPause = Object.fromEntries(names.map((name) => [name, count([name]).all]))
-  return { unstarted: count(names).unstarted, byPause }
+  const byPause = Object.fromEntries(pauses.map((pause) => [pause.name, count([pause]).all]))
+  return { unstarted: count(pauses).unstarted, byPause }
 }
 
 const isPaused = (handler: string, paused: readonly string[]): boolean =>
