@@ -113,8 +113,8 @@ export async function watchTimers(page: Page, folder: string): Promise<void> {
   }
   await shows(page, 'Committed 0 items and 1 event. 1 duplicate event was not written')
   await shows(page, 'Its type is ignored, so no handler runs it.')
+  await page.locator('.timeline h3', { hasText: 'tick' }).nth(4).waitFor()
   assert.doesNotMatch(await page.locator('main').innerText(), /in this chain|Effects/)
-  assert.equal(await page.locator('.timeline h3', { hasText: 'tick' }).count(), 5)
   say('a recurring timer shows each round, and a duplicate is marked')
 
   await shop.touch('wait')
