@@ -19,7 +19,11 @@ import type { DevConsumer } from './dev-consumer.ts'
  * It is refused if a handler's schema refuses the data, or if the definition gives no group although it should.
  */
 
-type Dependencies = { readonly outbox: Outbox; readonly consumers: readonly DevConsumer[]; readonly clock: Clock }
+type Dependencies = {
+  readonly outbox: Outbox
+  readonly consumers: readonly Pick<DevConsumer, 'describe' | 'defines' | 'define'>[]
+  readonly clock: Clock
+}
 
 const LOAD_MS = 5000
 const POLL_MS = 50
