@@ -1,3 +1,4 @@
+import { SQSClient } from '@aws-sdk/client-sqs'
 import * as v from 'valibot'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
@@ -35,7 +36,10 @@ async function send(handlers: readonly Handler[], request: Partial<SendRequest>)
   const outbox = createOutbox({ client, tableName: 'outbox' })
   const filled = { source: 'app', group: 'last' }
   await sendEvent({ outbox, consumers, clock: systemClock }, { type, data: ORDER, filled, ...request })
-  return readLastEvent(checkSystem('test', { dynamo: client, outboxTable: 'outbox' }), type)
+  return readLastEvent(
+    checkSystem('test', { dynamo: client, sqs: new SQSClient(), consumers: [], outboxTable: 'outbox' }),
+    type,
+  )
 }
 
 it('the form sends the values that it has filled in if no handler has a definition', async () => {
@@ -79,7 +83,7 @@ it.for([
 })
 
 it('an event gets no group of another event if its definition gives none', async () => {
-  const handlers = [on(defineEvent({ type, group }), 'ship', nothing)]
+  const handlers = [on(defineEvent<typeof ORDER>({ type, group }), 'ship', nothing)]
   await expect(send(handlers, { data: null })).rejects.toThrow('gives no group')
   expect(await send(handlers, { data: null, group: 'mine' })).toMatchObject({ group: 'mine' })
 })
