@@ -18,11 +18,14 @@ import { openWorld } from './world.ts'
 export type Fate = 'handled' | 'dead' | 'unfinished' | 'young'
 export type LargeWorld = Awaited<ReturnType<typeof openLargeWorld>>
 
+/** The tests' tables are sized to outlast an invocation of this length. The deployed timeout would need larger ones. */
+const TIMEOUT_SECONDS = 600
+
 export const ON_DEMAND: Speed = { latencyMs: 5 }
 export const SMALL_LEDGER: Speed = { latencyMs: 5, readCapacity: 25 }
 
 /**
- * Large tables, and the verifier with Lambda's schedule and timeout in virtual time. The rows are copies of those that
+ * Large tables, and the verifier with Lambda's schedule and a timeout in virtual time. The rows are copies of those that
  * the real code has written seven hours ago. With `isPaused`, the consumer has been paused since then, so only a later
  * handled event proves a loss.
  */
@@ -75,12 +78,12 @@ export async function openLargeWorld({ isPaused = false } = {}) {
   /** Invokes the verifier, and waits until its next invocation is due. */
   const invoke = async (speed: Speed, run = runVerifier): Promise<VerifierReport> => {
     const began = clock.now()
-    const until = began + (VERIFIER.timeoutSeconds - RESERVE_SECONDS) * 1000
+    const until = began + (TIMEOUT_SECONDS - RESERVE_SECONDS) * 1000
     const system = systemAt(speed)
     const paced = pacedReads(system.dynamo, { outboxTable, ledgerTables: [ledgerTable], clock, until })
     const work = paced.then((dynamo) => run({ ...system, dynamo }, { until, queueUrls: [] }))
     try {
-      return await finish(work, VERIFIER.timeoutSeconds * 1000)
+      return await finish(work, TIMEOUT_SECONDS * 1000)
     } finally {
       await skip(began + VERIFIER.everyMinutes * 60_000 - clock.now())
     }
