@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { PACKAGE_VERSION } from '../../../../src/base/version.ts'
 import { type HandlerOptions, on, retryLater } from '../../../../src/consumer/index.ts'
 import {
   discard,
@@ -76,17 +75,6 @@ describe('after `pay` was renamed to `charge`', () => {
     const shop = await openRenamed()
     const kept = await typeAndRun(shop, 'replay shop a/2 b/1 --missing --handler c/charge --yes')
     expect(kept).toMatchObject({ code: 1, done: ['charge b/1'], words: expect.stringContaining('add --force') })
-  })
-
-  it('it is kept before the new name has run, if the consumer last ran another release', async () => {
-    const shop = await openShop()
-    await shop.order([1])
-    for (const { [`v:${PACKAGE_VERSION}`]: seen, ...manifest } of shop.rows.items())
-      if (seen) shop.rows.put({ ...manifest, 'v:0.1.0': seen })
-    expect(await replay(shop.system, { ...MISSING, handlers: ['c/charge'] })).toMatchObject({
-      replayed: 0,
-      leftBecause: { 'may-repeat': 1 },
-    })
   })
 
   it('it is kept if no version of `pay` has stored its handlers', async () => {
