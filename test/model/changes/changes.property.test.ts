@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { TRIES_ALL } from '../runs.ts'
 import { holds } from '../simulator/holds.ts'
-import { BY_HAND, DONE, type Tally } from './oracle.ts'
-import { plans, type Runner } from './plan.ts'
+import { BY_HAND, DONE, EXPIRED, type Tally } from './oracle.ts'
+import { lateSplits, plans, type Runner } from './plan.ts'
 import { play, REPORTED } from './play.ts'
 import { FAILED, KILLED } from './shell.ts'
 
@@ -37,3 +37,9 @@ it.each(MODELS)(
     expect(tally.get(BY_HAND) ?? 0).toBeLessThan((tally.get(DONE) ?? 0) * 0.03)
   },
 )
+
+it('a split loses no work of a dead letter that is older than its outbox row', async () => {
+  const tally: Tally = new Map()
+  await holds(lateSplits, 5, (plan) => play('consumer', plan, tally))
+  expect(tally.get(EXPIRED)).toBeGreaterThan(0)
+})

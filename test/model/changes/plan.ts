@@ -134,3 +134,17 @@ export const plans: fc.Arbitrary<Plan> = fc.noBias(
     releases: fc.array(release, { minLength: 2, maxLength: 4 }),
   }),
 )
+
+/** One release that splits a handler whose dead letter is older than its outbox row. `plans` seldom has one. */
+export const lateSplits: fc.Arbitrary<Plan> = plans.map(({ releases, ...plan }) => ({
+  ...plan,
+  first: [['t', 't']],
+  releases: releases.slice(0, 1).map((one) => ({
+    ...one,
+    agedMs: one.agedMs || 22 * DAY,
+    edits: [{ kind: 'split', nth: 0, types: [] }],
+    also: undefined,
+    isTidy: false,
+    traffic: { ...one.traffic, before: [{ group: 'g', type: 't', trouble: 'refused', nth: 0 }, ...one.traffic.before] },
+  })),
+}))
