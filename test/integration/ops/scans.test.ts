@@ -198,6 +198,12 @@ describe('a small table', () => {
   })
 })
 
+it('a replay that only counts queries no group that its scan has read to the end', async () => {
+  const { shop, from } = await open()
+  expect(await replay(shop.system, { ...REPLAY, from, dryRun: true })).toMatchObject({ replayed: 18 })
+  expect(shop.operator.requests.filter(asks('Query', 'G#shop/'))).toEqual([])
+})
+
 describe('the scan of a large ledger', () => {
   it.each(['allowed', 'denied'])('finds what `forget` must erase if DescribeTable is %s', async (access) => {
     const { shop } = await open()
