@@ -162,7 +162,11 @@ it('`verify --accept` acknowledges a lost event only when run with --reason and 
 
 it('the cost of a scan is printed unless it is tiny', () => {
   const printed: string[] = []
-  const consent = consentToScan({ err: (text: string) => printed.push(text), columns: 100, signal: AbortSignal.any([]) } as never)
+  const consent = consentToScan({
+    err: (text: string) => printed.push(text),
+    columns: 100,
+    signal: AbortSignal.any([]),
+  } as never)
   for (const rows of [200, 1_000_000]) expect(consent({ rows, bytes: rows * 1024, readUnits: rows / 8 })).toBe(true)
   expect(printed).toEqual(['Reading the whole table: about 1,000,000 rows, 976.6 MB, 125,000 read units.\n'])
 })

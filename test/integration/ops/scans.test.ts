@@ -153,9 +153,9 @@ describe('a replay in segments', () => {
 
     enlarge(shop.operator, table)
     expect((await replay(shop.system, { ...REPLAY, from })).replayed).toBeLessThan(18)
-    expect(shop.operator.requests.filter(asks('Scan', '"Segment"')).every(asks('Scan', '"Segment":0,"TotalSegments":1'))).toBe(
-      true,
-    )
+    expect(
+      shop.operator.requests.filter(asks('Scan', '"Segment"')).every(asks('Scan', '"Segment":0,"TotalSegments":1')),
+    ).toBe(true)
     await shop.run(MINUTE)
     expectEachOnce(shop.done)
   })
@@ -286,7 +286,10 @@ describe('a long command', () => {
 
   it('`forget --scan` says once how long a large ledger takes, also without a terminal', async () => {
     const { shop } = await open()
-    shop.operator.always(asks('Scan', '"TotalSegments":32'), precededBy(() => shop.skip(MINUTE)))
+    shop.operator.always(
+      asks('Scan', '"TotalSegments":32'),
+      precededBy(() => shop.skip(MINUTE)),
+    )
     shortenPages(shop.operator, 1)
     enlarge(shop.operator, shop.ledgerTable, 256, { ProvisionedThroughput: { ReadCapacityUnits: 4000 } })
     const { err } = await typeIn(shop, 'forget shop --group a --scan')

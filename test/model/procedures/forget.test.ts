@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { jsonLines } from '../../support/json-lines.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
+import { jsonLines } from '../../support/json-lines.ts'
 import { contains } from '../../support/setups/wired-shop.ts'
 import { idOf } from './harness/incidents.ts'
 import { eventOf, openShop, SEEDS, type Shop } from './harness/shop.ts'
