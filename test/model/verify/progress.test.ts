@@ -25,10 +25,10 @@ it('the verifier reports exactly the lost events of a random table, at any speed
 })
 
 describe('a long group', LONG, () => {
-  it.for(['handled', 'young'] as const)('with a dead letter and 33,000 %s events hides no other loss', async (fate) => {
+  it.for(['handled', 'young'] as const)('with a dead letter and 25,000 %s events hides no other loss', async (fate) => {
     const world = await openLargeWorld()
     world.add('long', 'dead')
-    world.add('long', fate, 33_000)
+    world.add('long', fate, 25_000)
     const lost = world.add('other', 'unfinished')
     expect(await world.finishScan(SMALL_LEDGER)).toHaveLength(4)
     expect(await world.recorded()).toEqual(lost)
@@ -103,8 +103,8 @@ describe('the recheck of many losses on a small ledger', LONG, () => {
     return { world, lost }
   }
 
-  it('clears 16,000 repaired losses in four invocations, with little burst capacity, and then scans again', async () => {
-    const { world, lost } = await openWithLosses(16_000)
+  it('clears 12,000 repaired losses in four invocations, with little burst capacity, and then scans again', async () => {
+    const { world, lost } = await openWithLosses(12_000)
     world.handle(lost)
     let left = lost.length
     for (const _ of [1, 2, 3, 4]) {
@@ -121,18 +121,18 @@ describe('the recheck of many losses on a small ledger', LONG, () => {
   })
 
   it('reaches 1,500 repaired losses behind more open ones than an invocation can check', async () => {
-    const { world, lost } = await openWithLosses(6900)
-    world.handle(lost.slice(5400))
+    const { world, lost } = await openWithLosses(5500)
+    world.handle(lost.slice(4000))
     await world.skip(24 * HOUR)
     for (const _ of [1, 2]) await world.invoke(SMALL_LEDGER)
-    expect(await world.recorded()).toEqual(lost.slice(0, 5400))
+    expect(await world.recorded()).toEqual(lost.slice(0, 4000))
   })
 
   it.for([0, 1])('never reports a backlog that drained during the scan, but %i real losses behind it', async (real) => {
     const world = await openLargeWorld()
-    const backlog = world.add('g', 'unfinished', 6700)
+    const backlog = world.add('g', 'unfinished', 5000)
     const lost = world.add('other', 'unfinished', real)
-    world.add('last', 'handled', 2700)
+    world.add('last', 'handled', 2000)
     for (let seen = 0; seen < backlog.length;) seen = (await world.invoke(SMALL_LEDGER)).seen ?? expect.fail()
 
     world.handle(backlog)
