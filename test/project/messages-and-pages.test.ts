@@ -47,6 +47,7 @@ const REFERENCED: readonly string[] = [
   'docs/reference/errors.md',
   'docs/reference/metrics.md',
   'docs/reference/own-resources.md',
+  'docs/reference/performance.md#which-limit-you-reach-first',
 ]
 
 it('docs links printed by this version and by the last release still resolve', () => {
