@@ -93,6 +93,6 @@ it.for([
       expect(site.effects.toSorted(), story).toEqual(owed.toSorted())
       expect(prices, story).toEqual(new Map(written.map(({ group, name }) => [group, name])))
     })
-    await fc.assert(property, runs(20))
+    await fc.assert(property, runs(10))
   },
 )

@@ -106,7 +106,10 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
     const errors: unknown[] = []
     const handle = async ({ ctx, debit, sleep }: Tools) => {
       if (ctx.attempt > 1) return debit()
-      for (let n = 0; n <= 10; n += 1) await debit().catch((error) => errors.push(error) && sleep(500))
+      for (let n = 0; n <= 10; n += 1) {
+        await debit().catch((error) => errors.push(error))
+        await sleep(500)
+      }
       return undefined
     }
     expect(await play(runner, handle, outage('denied', 'debit', 3))).toMatchObject({ writes: ['debit'], runs: 2 })
@@ -180,6 +183,16 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
 })
 
 describe.for(RUNNERS)('a handler in a %s', (runner) => {
+  it('does not block the event loop if it keeps repeating a commit after its timeoutSeconds', async () => {
+    const handle = async ({ sleep, debit }: Tools) => {
+      await sleep(4000)
+      for (let tries = 0; tries < 1000; tries += 1) await debit().catch(() => (rejections += 1))
+    }
+    let rejections = 0
+    const end = await play(runner, handle, [], { timeoutSeconds: 3, maxAttempts: 1 })
+    expect([end.state, end.failure, rejections]).toEqual(['dead', expect.stringContaining('(timeoutSeconds)'), 10])
+  })
+
   it('waits for a collect only until its timeoutSeconds', async () => {
     const end = await play(runner, ({ collect }) => void collect(5 * MINUTE), [], { timeoutSeconds: 3, maxAttempts: 1 })
     expect(end).toMatchObject({ state: 'dead', failure: expect.stringContaining('(timeoutSeconds)') })
