@@ -46,9 +46,9 @@ function deviationsIn(schema: StandardSchema, added: Place): Deviation[] | undef
   const descriptions = declarationsAt(input, added).flat()
   if (descriptions.length === 0) return undefined
 
-  const own = valuesOf(descriptions)
-  // The default of a pipe's last step shows only in the output.
-  const defaults = own.length > 0 ? own : valuesOf(descriptionsLike(output, added))
+  // The default of a pipe's last step shows only in the output, where the branch is unknown.
+  const isInOutput = !descriptions.some(declaresValue) && !descriptionsLike(input, added).some(declaresValue)
+  const defaults = valuesOf(isInOutput ? descriptionsLike(output, added) : descriptions)
   return defaults.length === 0 ? undefined : deviationsFrom(defaults, added, input)
 }
 
@@ -109,6 +109,7 @@ export function declaredNames(schema: StandardSchema): Set<string> {
   return new Set(descriptions.flatMap(({ properties }) => (isObject(properties) ? Object.keys(properties) : [])))
 }
 
+const declaresValue = (one: Description): boolean => 'default' in one || 'getDefault' in one || 'getFallback' in one
 const valuesOf = (descriptions: Description[]): unknown[] =>
   descriptions
     .flatMap((one) => [one.default, ...resultOf(one.getDefault), ...resultOf(one.getFallback)])

@@ -1,9 +1,9 @@
 import { isObject } from '../../base/members.ts'
 import { type Comparison, canHide, compare, respellings } from './compare.ts'
-import { isUnchecked, surelyUndeclared } from './declared-properties.ts'
+import { hasFallback, isUnchecked, surelyUndeclared } from './declared-properties.ts'
 import { edited, nonsense, remove } from './edits.ts'
 import { passing, passingAnyValue } from './passing.ts'
-import { outside, ownersOf, type Place, pathsTo, placesAt, rootOf } from './places.ts'
+import { outside, ownersOf, type Place, pathsTo, placesAt, rootOf, valueAt } from './places.ts'
 import { countReads } from './reads.ts'
 import { isSame, isValid, run, type Trial } from './trial.ts'
 
@@ -35,7 +35,9 @@ export async function findUnused(trial: Trial, findings: Findings): Promise<Unus
   if (isInDoubt) return { unused: outside(unused, read), nulls: [] }
 
   const { declared, doubtful } = await findDeclared(trial, read, findings)
-  return { unused: outside(unused, [...declared, ...doubtful]), nulls: declared.filter(({ value }) => value === null) }
+  const caught = read.filter((place) => hasFallback(trial.schema, place, trial.output))
+  const nulls = declared.filter(({ value }) => value === null)
+  return { unused: outside(unused, [...declared, ...doubtful, ...caught]), nulls }
 }
 
 /** Whether a missing value can be in a part of the output that has no counterpart, and that the schema does not check. */
@@ -79,9 +81,17 @@ async function findDeclared(trial: Trial, places: Place[], findings: Findings): 
   }
 }
 
-/** No run shows which names are declared behind a copy. After a reshaping, only the schema's declarations clear one. */
-function findDoubtful({ schema }: Trial, copied: Place[], { paired, isReshaped }: Findings): Place[] {
-  if (!isReshaped || copied.length === 0) return []
+/**
+ * No run shows which names are declared behind a copy. After a reshaping, only the schema's declarations clear one.
+ * Without any, a name is in doubt only if the output has it in another spelling.
+ */
+function findDoubtful({ schema, output }: Trial, copied: Place[], { paired, isReshaped }: Findings): Place[] {
+  const isRespelled = ({ parent, name }: Place): boolean =>
+    parent !== undefined &&
+    paired.withUnset.has(parent.path) &&
+    respellings(Object(parent.value), Object(valueAt(output, parent))).has(name)
+  if (!isReshaped) return copied.filter(isRespelled)
+
   const traceless = copied.filter(({ parent }) => !paired.withUnset.has(parent?.path ?? ''))
   return outside(copied, surelyUndeclared(schema, traceless))
 }

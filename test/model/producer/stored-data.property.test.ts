@@ -33,7 +33,7 @@ const RENAMING: Mix = { ...FILLING, changes: ['instance', 'upperCase', 'rename',
 /** Behind a `preprocess` that renames, only Zod shows which properties it strips. With other libraries, the write fails. */
 const PREPROCESSING: Mix = { ...FILLING, changes: [...RENAMING.changes, 'lowerCase'] }
 const BRANCHING: Mix = { ...RESHAPING, changes: ['upperCase', 'rename'] }
-const FALLING_BACK: Mix = { ...EVERYDAY, leaves: [...LEAVES, 'channel', 'kiosk'] }
+const FALLING_BACK: Mix = { ...EVERYDAY, leaves: [...LEAVES, 'channel', 'kiosk'], changes: [] }
 const HOSTILE: Mix = {
   leaves: [...FILLING.leaves, 'id', 'kiosk', 'channel'],
   changes: ['instance', 'copy', ...RESHAPINGS, 'bReplacesA', 'hide'],

@@ -230,6 +230,12 @@ describe('a `preprocess` that turns all names into camel case', () => {
       expect(await storedOrRefused(schema, clean)).toEqual(clean)
   })
 
+  it('does not drop such a value if it is the only one that is respelled', async () => {
+    const schema = z.preprocess(toCamelCase, zod.omit({ userId: true }))
+    expect(await storedOrRefused(schema, { sales_channel: 'kiosk' })).toEqual(ignores('data.sales_channel'))
+    expect(await storedOrRefused(schema, { pin: 'SECRET' })).toEqual({})
+  })
+
   it('does not store an empty list under its new name, as if it were a default', async () => {
     const fields = v.object({ userId: v.string(), orderLines: v.array(v.object({})) })
     const schema = v.pipe(v.looseObject({}), v.transform(toCamelCase), fields)
