@@ -146,3 +146,39 @@ it('`dev` warns of a dropped response, of transact in a handler, and of writes t
     expect.stringContaining("loans/mail commits to the table 'loans'"),
   ])
 })
+
+it("`dev`'s page reports a dropped response and a second commit, until the code is fixed", async () => {
+  const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
+  const file = join(folder, 'loans.mjs')
+  const write = (handle: string, call: string): void =>
+    writeFileSync(
+      file,
+      `import { createConsumer, on } from ${source('consumer/index.ts')}
+      const consumer = createConsumer({ name: 'loans', handlers: [on('asked', 'lend', ${handle})] })
+      export const handler = async (event, context) => { ${call} consumer(event, context) }`,
+    )
+  write('(_, { commit }) => commit([]).then(() => commit([]).catch(() => {}))', 'await')
+  let printed = ''
+  const print = (text: string): void => {
+    printed += text
+  }
+  const options = { files: [file], tables: {}, port: 0, command: [], print }
+  const dev = await startDev({ ...options, page: new URL('file:///'), explain: String })
+  onTestFinished(dev.stop)
+
+  const { origin, hash } = new URL(dev.url())
+  const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+  const causesAfterEvent = async (count: number): Promise<unknown> => {
+    const body = JSON.stringify({ source: 'desk', type: 'asked', data: {} })
+    await fetch(`${origin}/api/send`, { method: 'POST', headers, body })
+    await waitFor(() => printed.match(/: handled/g)?.length === count, { describe: () => printed })
+    return Object(await (await fetch(`${origin}/api/dev-problems`, { headers })).json()).causes
+  }
+
+  const details = [expect.stringMatching(/^loans\/lend .* called it twice/), expect.stringContaining('does not return')]
+  expect(await causesAfterEvent(1)).toMatchObject([{ mood: 'bad', text: `${file} would lose work on AWS`, details }])
+
+  write('(_, { commit }) => commit([])', 'return await')
+  await waitFor(() => printed.includes('the code has changed'))
+  expect(await causesAfterEvent(2)).toEqual([])
+})
