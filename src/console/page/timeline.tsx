@@ -52,14 +52,12 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
 }
 
 /** Says "yet" only if a handler may still run the event. */
-function whyNoRun({ stateName, isIgnored, isMoved, handlers }: TimelineEvent): string {
+function whyNoRun({ stateName, isIgnored, isMoved }: TimelineEvent): string {
   if (stateName === 'unhandled') return 'No handler takes this type.'
   if (isIgnored) return 'Its type is ignored, so no handler runs it.'
   if (isMoved) return 'Its timer was moved, so a later event replaces it.'
   if (['canceled', 'discarded', 'forgotten'].includes(stateName)) return 'No handler will run it.'
-  return stateName === 'relayed' && handlers.length === 0
-    ? 'No handler is known to take it.'
-    : 'No handler has run yet.'
+  return 'No handler has run yet.'
 }
 
 function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
