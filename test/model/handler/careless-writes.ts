@@ -18,7 +18,7 @@ export function toolsFor({ dynamo }: Site, process: Process, name: string, ctx: 
     outbox,
     write,
     mail,
-    sleep: (ms: number) => clock.sleep(ms),
+    clock,
     debit: () => ctx.commit([write('debit')]),
     decline: () => ctx.commit([write('declined')]),
     transact: () => outbox.transact({ writes: [write('mail')], events: [mail] }),
@@ -63,9 +63,9 @@ export const UNAWAITED = {
   'does not await a collect that reads first': { writes: ['mail'], handle: ({ collect }) => void collect(500) },
   'only logs the error of a transact, and goes on working': {
     writes: ['mail', 'debit'],
-    handle: ({ transact, sleep, debit }) => {
+    handle: ({ transact, clock, debit }) => {
       transact().catch(log)
-      return sleep(8000).then(debit)
+      return clock.sleep(8000).then(debit)
     },
   },
   'does not await a chain of two calls': {

@@ -104,11 +104,11 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
 
   it('gets the same error for ten retries of a denied commit, and so leaves its loop by itself', async () => {
     const errors: unknown[] = []
-    const handle = async ({ ctx, debit, sleep }: Tools) => {
+    const handle = async ({ ctx, debit, clock }: Tools) => {
       if (ctx.attempt > 1) return debit()
       for (let n = 0; n <= 10; n += 1) {
         await debit().catch((error) => errors.push(error))
-        await sleep(500)
+        await clock.sleep(500)
       }
       return undefined
     }
@@ -121,7 +121,7 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
     ['without events', ({ outbox, write }) => outbox.transact({ writes: [write('mail')] })],
   ])('may repeat a denied transact %s', async ([, call]) => {
     const handle = (tools: Tools) =>
-      (call(tools) as Promise<unknown>).catch(() => tools.sleep(4000).then(() => call(tools)))
+      (call(tools) as Promise<unknown>).catch(() => tools.clock.sleep(4000).then(() => call(tools)))
     expect(await play(runner, handle, outage('denied', 'mail', 3))).toMatchObject({ writes: ['mail'], runs: 1 })
   })
 
@@ -184,8 +184,8 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
 
 describe.for(RUNNERS)('a handler in a %s', (runner) => {
   it('does not block the event loop if it keeps repeating a commit after its timeoutSeconds', async () => {
-    const handle = async ({ sleep, debit }: Tools) => {
-      await sleep(4000)
+    const handle = async ({ clock, debit }: Tools) => {
+      await clock.sleep(4000)
       for (let tries = 0; tries < 1000; tries += 1) await debit().catch(() => (rejections += 1))
     }
     let rejections = 0
