@@ -110,7 +110,7 @@ it('splitting a handler gives its retrying events and dead letters to both parts
   await drill.run(20 * MINUTE)
 
   const kept = await drill.next('redrive --handler shop/notify --as', 1)
-  const [replay] = /(?<=dynamodb-outbox )replay .*/.exec(kept.out) ?? []
+  const [replay] = /(?<=dynamodb-outbox )replay .* --missing/.exec(kept.out) ?? []
   await drill.type(`${replay} --yes`)
   await drill.run(MINUTE)
   await drill.type('redrive --handler shop/notify --as shop/send-mail --yes')
