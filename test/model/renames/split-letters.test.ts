@@ -10,6 +10,7 @@ import {
   createWire,
   type Match,
   nth,
+  precededBy,
   readsIndex,
   refused,
   unanswered,
@@ -115,6 +116,15 @@ describe('in a consumer', () => {
     await move(shop)
     expect(shop.done.sort()).toEqual(inBoth(KEYS))
     expect((await readStatus(shop.direct)).handlers).toEqual([])
+  })
+
+  it("the replay names a group's events in their order, even if the first one is read last", async () => {
+    const { shop, ids } = await split({ group: 'g' })
+    shop.operator.always(
+      asks('Query', ids[0]),
+      precededBy(() => new Promise((resolve) => setImmediate(resolve))),
+    )
+    expect(idsToReplay(await redrive(shop.system, MOVE))).toEqual(ids)
   })
 
   it('a replay of some events moves only those', async () => {
