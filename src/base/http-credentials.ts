@@ -10,9 +10,11 @@ import { isObject } from './members.ts'
  */
 
 const HEADERS = /headers?$/i
-const QUERY = /^(?:params|query|qs|searchParams)$/
+const QUERY = /^(?:params|query|qs|searchParams|queryStringParameters)$/
 /** Names that stand for a credential only in a header, such as `Ocp-Apim-Subscription-Key` or `X-Auth`. */
 const HEADER_CREDENTIAL = /^(?!www-|access-control-)(?!.*idempotency).*(?:auth(?!or)|session|key$)/i
+/** The columns of a CSV file are a list of headers too, and one of them can be `password`. */
+const LISTED_HEADER = /^[\w-]{1,100}-\w{1,100}$|^(?:authorization|cookie|apikey)$/i
 /** A header line of a request that is already serialized. */
 const HEADER_LINE = /(?:^|\r\n)([\w-]{1,100}):/g
 /** A string property in a JSON text. */
@@ -39,25 +41,26 @@ export function areHttpParts(fields: object): boolean {
   if (isHttp(fields) || '_writableState' in fields) return true
 
   const properties = Object.entries(Object.getOwnPropertyDescriptors(fields))
-  return properties.some(([name, { value }]) => isEvidentSecret(name, value))
+  return properties.some(([name, { value }]) => isEvidentSecret(listedName(fields, name) ?? name, value))
 }
 
 /** Whether a property is a secret header, or a collection of headers with one. */
-export function hasSecretHeader(name: string, value: unknown): boolean {
-  if (isEvidentSecret(name, value)) return true
+export function hasSecretHeader(owner: object, name: string, value: unknown): boolean {
+  if (isEvidentSecret(listedName(owner, name) ?? name, value)) return true
   if (!HEADERS.test(name)) return false
   if (typeof value === 'string') return hasSecretLine(value)
   if (!isObject(value)) return false
 
   const headers = Array.isArray(value) ? value.flat() : value
-  return Object.keys(headers).some((header) => isSecretProperty(headers, header, name))
+  // The defaults of axios have their headers one level down.
+  const { common } = Object(value)
+  return [headers, Object(common)].some((own) => Object.keys(own).some((one) => isSecretProperty(own, one, name)))
 }
 
 /** Whether to hide the property `name`. `ownerName` is the name under which its owner is logged. */
 export function isSecretProperty(owner: object, name: string, ownerName: string): boolean {
   if (eventHeaders.has(owner)) return isEvidentSecret(name, Reflect.get(owner, name))
-  // Node and undici list names and values in turn, and `fetch` takes pairs.
-  if (Array.isArray(owner)) return Number(name) % 2 === 1 && isListedSecret(owner[Number(name) - 1])
+  if (listedName(owner, name) !== undefined) return true
   if (QUERY.test(ownerName)) return isQueryCredential(name)
   return HEADERS.test(ownerName) || name.includes('-') ? isSecretHeader(name) : isCredential(name)
 }
@@ -73,9 +76,15 @@ export function redactText(text: string, name: string): string {
 
 const isSecretHeader = (name: string): boolean => isCredential(name) || HEADER_CREDENTIAL.test(name)
 
-/** The columns of a CSV file are a list of headers too, and one of them can be `password`. */
-const isListedSecret = (name: unknown): boolean =>
-  typeof name === 'string' && /^[\w-]+-\w+$|^(?:authorization|cookie|apikey)$/i.test(name) && isSecretHeader(name)
+/**
+ * Returns the name of the secret header whose value is at `key`, if the owner lists the two apart. Node and undici list
+ * names and values in turn, `fetch` takes pairs, and Playwright and HAR files have `{ name, value }`.
+ */
+function listedName(owner: object, key: string): string | undefined {
+  const nameKey = Array.isArray(owner) ? Number(key) % 2 === 1 && Number(key) - 1 : key === 'value' && 'name'
+  const name: unknown = nameKey === false ? undefined : Object.getOwnPropertyDescriptor(owner, nameKey)?.value
+  return typeof name === 'string' && LISTED_HEADER.test(name) && isSecretHeader(name) ? name : undefined
+}
 
 const hasSecretLine = (text: string): boolean =>
   text.matchAll(HEADER_LINE).some(([, name = '']) => isSecretHeader(name))
@@ -84,6 +93,7 @@ const hasSecretLine = (text: string): boolean =>
 function isEvidentSecret(name: string, value: unknown): boolean {
   if (/^set-cookie$/i.test(name)) return true
   if (typeof value !== 'string') return false
+  if (/^cookie$/i.test(name)) return /^[^\s=;]+=/.test(value)
   if (/^(?:proxy-)?authorization$/i.test(name)) return /^[\w-]+ \S/.test(value)
   return /^x-|api-key$/i.test(name) && isSecretHeader(name)
 }

@@ -171,6 +171,12 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     ['headers as pairs', { headers: Object.entries(headers) }],
     ['raw headers', { rawHeaders }],
     ['headers without an owner', headers],
+    ['a cookie without an owner', { cookie: 'sid=SECRET', accept: 'SHOWN' }],
+    ['a list of raw headers', ['Accept', 'SHOWN', 'Cookie', 'sid=SECRET']],
+    ['a list of pairs', Object.entries({ accept: 'SHOWN', authorization: 'Bearer SECRET' })],
+    ['headers as names and values', { headers: Object.entries(headers).map(([name, value]) => ({ name, value })) }],
+    ['the default headers of axios', { headers: { common: { Authorization: 'SECRET', Accept: 'SHOWN' } } }],
+    ['a header whose value stands twice', { token: 'SECRET', 'x-api-key': 'SECRET', id: 'SHOWN' }],
   ])('hides the credentials of %s, at any depth, and keeps the rest', async (_, value) => {
     for (const fields of [value, { value }, { calls: [{ value }] }]) {
       const line = JSON.stringify(await loggedInHandler(isInstrumented, () => fields))
@@ -192,6 +198,7 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     const fields = {
       csv: { status: 'imported', headers: ['password', 'name'], rows, nextToken: 'page-2' },
       payment: { authorization: 'A12345', method: 'card', nextToken: 'page-2' },
+      order: { cookie: 'oatmeal', lines: ['cookie', 'tea'], extra: { name: 'cookie', value: 'large' } },
       headers: { 'Idempotency-Key': 'k-1', 'Retry-After': '5', 'X-Author': 'Ann' },
     }
     expect(await loggedInHandler(isInstrumented, () => fields)).toMatchObject(fields)
