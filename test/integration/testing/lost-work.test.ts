@@ -74,9 +74,8 @@ it('a late commit of a failed run is no loss, because the event is retried', asy
   expect(contexts).toHaveLength(2)
 })
 
-it('a loss fails `advanceTime`, and a commit after the end of `runHandler` fails `stop`', async () => {
-  const aws = await start()
-  onTestFinished(() => aws.stop().catch(() => {}))
+it('a loss fails `advanceTime`, and a commit after the end of `runHandler` fails `stop` once', async () => {
+  await using aws = await start()
   await aws.deliverTo({ name: 'shipping', handlers: [ship], logger: QUIET })
   await publish(aws, 'commits for each line')
   await expect(aws.advanceTime(1000)).rejects.toThrow(LOST)
