@@ -53,7 +53,7 @@ export const send = on(
     })
     // The limit counts starts. A slow network can still bring calls closer together.
     // This wait can outlast the provider's memory of the key. That risks a second mail, so do not copy it for money.
-    if (response.status === 429) throw retryLater({ seconds: response.headers.get('Retry-After') })
+    if (response.status === 429) throw retryLater({ all: true, seconds: response.headers.get('Retry-After') })
     if (!response.ok) throw new Error(`The provider answered ${response.status}`)
     await ctx.commit([putMail(data.campaignId, data.recipientId, 'sent')])
   },

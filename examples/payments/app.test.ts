@@ -34,7 +34,7 @@ const { paySeller } = await import('./pay-seller.ts')
 const { refundPayment } = await import('./refund-payment.ts')
 const { respondOnce } = await import('./respond-once.ts')
 const { sendReceipt } = await import('./send-receipt.ts')
-const { createStripe } = await import('./stripe-client.ts')
+const { createStripe, readOrWait } = await import('./stripe-client.ts')
 const { db, readOrder } = await import('./tables.ts')
 const { payments } = await import('./payments.ts')
 const { mail } = await import('./mail.ts')
@@ -500,6 +500,15 @@ describe('a charge', () => {
     fake.stripe.cards.set('pm_bank', 'cus_1')
     await place('pm_bank')
     await expectTotals({ declines: 3 })
+  })
+
+  test('pauses the other payments only if Stripe is down', async () => {
+    const stripe = await createStripe()
+    const read = () => readOrWait(stripe.paymentMethods.retrieve('pm_visa'))
+    fake.faults.set('GET /v1/payment_methods/:id', () => failure(500, 'api_error'))
+    await assert.rejects(read, { name: 'RetryLater', all: false })
+    fake.isDown = true
+    await assert.rejects(read, { name: 'RetryLater', all: true })
   })
 
   test('does not take an outage for a removed card', async () => {

@@ -25,9 +25,21 @@ export async function readOrWait<Result>(read: Promise<Result>): Promise<Result>
     return await read
   } catch (error) {
     const { StripeAPIError, StripeConnectionError, StripeRateLimitError } = Stripe.errors
-    const isOutage = [StripeAPIError, StripeConnectionError, StripeRateLimitError].some((kind) => error instanceof kind)
-    throw isOutage ? retryLater({ all: true, reason: 'Stripe is unavailable' }) : error
+    const mayPass = [StripeAPIError, StripeConnectionError, StripeRateLimitError].some((kind) => error instanceof kind)
+    if (!mayPass) throw error
+
+    // One payment can cause a 5xx too. It then waits alone, or it would stop all others.
+    const isAlone = error instanceof StripeAPIError && (await isStripeUp())
+    throw retryLater({ all: !isAlone, reason: 'Stripe is unavailable' })
   }
+}
+
+async function isStripeUp(): Promise<boolean> {
+  const stripe = await createStripe()
+  return stripe.refunds.list({ limit: 1 }).then(
+    () => true,
+    () => false,
+  )
 }
 
 /** False if the card is unknown, was removed, or belongs to another customer. */

@@ -147,21 +147,37 @@ describe('the payment sample, if its lookup fails for five hours', () => {
     ['a timeout', hang],
     ['a maintenance page', answer(200)],
   ])('with %s, pauses, so that 20 events make few calls in the first hour', async (_, fail) => {
-    let calls = 0
-    const { chargeCard } = await openWith('charge-card.ts', async (_, { signal }) => {
-      calls += 1
+    let runs = 0
+    const { chargeCard } = await openWith('charge-card.ts', async (url, { signal }) => {
+      if (!url.endsWith('=none')) runs += 1
       return fail(signal as AbortSignal, shop)
     })
     const shop = openWiredShop({ handlers: [chargeCard] })
     await shop.order(upTo(20))
     await shop.run(HOUR)
-    expect(calls).toBeLessThan(80)
+    expect(runs).toBeLessThan(80)
     expect(await shop.listed()).toEqual([])
   })
 
   it.each([400, 401])('with %i, makes a dead letter, because waiting cannot fix that', async (status) => {
     expect(await chargeAfter(answer(status))).toEqual({ charges: 0, dead: ['1 dead'] })
   })
+})
+
+it('the payment sample charges other orders at once, while the lookup of one order keeps failing', async () => {
+  let charges = 0
+  const { chargeCard } = await openWith('charge-card.ts', async (url, { method }) => {
+    if (method === 'POST') charges += 1
+    return url.endsWith('=bad') ? new Response('', { status: 500 }) : Response.json([])
+  })
+  const shop = openWiredShop({ handlers: [chargeCard] })
+  await shop.write({ key: 'bad', data: { orderId: 'bad' } })
+  await shop.run(30 * MINUTE)
+  await shop.write({ key: 'good', data: { orderId: 'good' } })
+  await shop.run(2000)
+  expect(charges).toBe(1)
+  await shop.run(HOUR)
+  expect(await shop.listed()).toEqual(['bad dead'])
 })
 
 it('the payment sample does not take a bare 422 for a decline', async () => {
