@@ -8,7 +8,7 @@ import type { LocalReport, Reporter } from '../handler/task/local-report.ts'
 export function lossIn(report: LocalReport): string | undefined {
   if ('droppedResponse' in report)
     return `The function of ${report.consumer} does not return the consumer's response. Deployed, Lambda deletes each message that is not in the result's \`batchItemFailures\`, so events that fail or wait can be lost. Write \`return await consumer(event, context)\`, and let its errors pass.`
-  if ('threwAfterCommit' in report)
+  if ('lostWork' in report)
     return `${report.handler} threw after \`ctx.commit\`, or called it twice or too late. Deployed, the event counts as handled, and nothing retries the rest. Commit once, as the last step, and await it. Pass all items to that call, and move later work to a follow-up event.`
   return undefined
 }

@@ -3,6 +3,7 @@ import { omitUndefined } from '../../base/members.ts'
 import { TIMEOUT_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import type { ErrorChain } from '../../base/thrown.ts'
 import { pluralize } from '../../base/words.ts'
+import type { LostWork } from '../../handler/task/local-report.ts'
 import type { HandlerState } from '../../ops/planned-waits.ts'
 import { failureBeforeTurn, headwayOf, plannedWait, shownRow, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { userFrames } from '../../ops/show/frame-text.ts'
@@ -34,9 +35,14 @@ export type HandlerResult = Pick<HandlerState, 'name' | 'token'> & {
  */
 export type InvocationEnd = {
   readonly timedOut: boolean
-  readonly threwAfterCommit: boolean
+  readonly lostWork: LostWork | undefined
   /** Whether `dev` has ended it, to run newer code. */
   readonly isOutdated?: boolean
+}
+
+const LOST_WORK: Record<LostWork, string> = {
+  'threw-after-commit': 'it threw after ctx.commit',
+  'extra-commit': 'a second or late ctx.commit was not written',
 }
 
 export function describeState(row: HandlerState, ending?: InvocationEnd): HandlerResult {
@@ -60,7 +66,7 @@ export function describeState(row: HandlerState, ending?: InvocationEnd): Handle
       if (shownRow(row).declined && row.skippedFor)
         return result(` without a run, because ${row.skippedFor.join(' and ')} had finished it`)
       if (shownRow(row).declined) return result(' without a run, because `when` was false')
-      return result(ending?.threwAfterCommit ? ', but it threw after ctx.commit: this is not retried' : '')
+      return result(ending?.lostWork ? `, but ${LOST_WORK[ending.lostWork]}: this is not retried` : '')
     case 'discarded':
     case 'forgotten':
     case 'moved':

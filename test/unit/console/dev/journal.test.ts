@@ -133,13 +133,14 @@ it('`dev` does not reprint an old result when a duplicate message arrives', asyn
   expect(lines).toEqual(['shop/pay (0 ms): handled'])
 })
 
-it('`dev` reports that an error thrown after ctx.commit is not retried', async () => {
+it('`dev` reports that an error after ctx.commit, or a second commit, is not retried', async () => {
   const { send, sqs, consumerWith, newLedger, journal, lines, invoke } = open()
   const handlers = [
     on('order.placed', 'commit', async (_, ctx) => {
       await ctx.commit([])
       throw new Error('too late')
     }),
+    on('order.placed', 'twice', (_, { commit }) => commit([]).then(() => commit([]).catch(() => {}))),
     on('order.placed', 'fail', () => Promise.reject('down')),
   ]
   await send({ n: 1 })
@@ -157,5 +158,6 @@ it('`dev` reports that an error thrown after ctx.commit is not retried', async (
   expect(lines).toEqual([
     'shop/commit (0 ms): handled, but it threw after ctx.commit: this is not retried',
     'shop/fail (0 ms): retrying, 1 attempt has failed: down',
+    'shop/twice (0 ms): handled, but a second or late ctx.commit was not written: this is not retried',
   ])
 })
