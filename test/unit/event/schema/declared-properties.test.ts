@@ -50,7 +50,7 @@ describe('a secret that a transform fills in', () => {
     ['a fallback for invalid values', holder(z.string().optional().catch('none')), {}],
     ['a default that is only documented', holder(z.string().optional().meta({ default: 'none' })), {}],
     ['a default in a later step', optional.pipe(z.object({ token: z.string().default('none') })), {}],
-    ['a default for its object', z.object({ card: optional.prefault({}) }), {}],
+    ['a default for its object', z.object({ card: optional.prefault({} as never) }), {}],
     ['a record around it', z.record(z.string(), optional), { ada: {} }],
     ['a tuple around it', z.tuple([z.string(), optional]), ['a', {}]],
     ['an intersection around it', z.intersection(optional, z.object({ id: z.number() })), { id: 1 }],
