@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { findRootCauses } from '../../../../src/console/views/root-causes.ts'
-import { retryLater } from '../../../../src/consumer/index.ts'
+import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { type OutboxSystem, pause, resume, verify } from '../../../../src/ops/index.ts'
 import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
@@ -83,6 +83,17 @@ it('a pause that had ended before an event was due does not excuse it', async ()
   shop.queue.purge()
   await shop.run(3 * MINUTE)
   expect(await saidBy(shop.system)).toMatch(LATE)
+})
+
+it("another handler's pause does not excuse an event", async () => {
+  const handlers = [on('order.placed', 'mail', () => Promise.reject(retryLater())), on('order.paid', 'book', down)]
+  const shop = openWiredShop({ handlers })
+  await shop.order([1])
+  shop.queue.purge()
+  await shop.write({ type: 'order.paid' })
+  await shop.run(10 * MINUTE)
+  const late = (await readInternalStatus(shop.system)).handlers.map(({ name, late }) => [name, late])
+  expect(Object.fromEntries(late)).toEqual({ 'c/book': 0, 'c/mail': 1 })
 })
 
 it("a worker's events are late during an outage only once the worker has stopped", async () => {
