@@ -74,14 +74,13 @@ it("events are not late while they come back after an operator's long pause", as
 
 it('a pause that had ended before an event was due does not excuse it', async () => {
   const shop = openWiredShop()
-  await pause(shop.system, { ...ANN, name: 'c' })
-  await shop.run(2 * DAY)
-  await resume(shop.system, { name: 'c' })
-  await shop.run(MINUTE)
-  shop.handle = () => Promise.reject(retryLater())
+  shop.handle = () => Promise.reject(retryLater({ seconds: 10 * 3600 }))
   await shop.order([1])
+  await pause(shop.system, { ...ANN, name: 'c' })
+  await shop.run(10 * HOUR - MINUTE)
+  await resume(shop.system, { name: 'c' })
   shop.queue.purge()
-  await shop.run(3 * MINUTE)
+  await shop.run(8 * MINUTE)
   expect(await saidBy(shop.system)).toMatch(LATE)
 })
 
