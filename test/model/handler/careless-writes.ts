@@ -22,6 +22,8 @@ export function toolsFor({ dynamo }: Site, process: Process, name: string, ctx: 
     debit: () => ctx.commit([write('debit')]),
     decline: () => ctx.commit([write('declined')]),
     transact: () => outbox.transact({ writes: [write('mail')], events: [mail] }),
+    declineByTransact: () =>
+      outbox.transact({ writes: [write('declined')], events: [{ ...mail, key: `declined ${name}` }] }),
     collect: (readMs?: number) =>
       outbox.collect(async (tx) => {
         if (readMs !== undefined) await clock.sleep(readMs)
@@ -56,6 +58,14 @@ export const CATCH_ALLS = {
     writes: ['mail'],
     handle: ({ transact, decline }) => transact().then(log, decline),
   },
+  'declines with a transact after any error': {
+    writes: ['debit'],
+    handle: ({ debit, declineByTransact }) => debit().catch(declineByTransact),
+  },
+  'declines with a transact after any error of another': {
+    writes: ['mail'],
+    handle: ({ transact, declineByTransact }) => transact().catch(declineByTransact),
+  },
 } satisfies Record<string, Habit>
 
 export const UNAWAITED = {
@@ -82,5 +92,9 @@ export const UNAWAITED = {
   'runs a collect beside its commit': {
     writes: ['mail', 'debit'],
     handle: ({ collect, debit }) => Promise.all([debit(), collect()]),
+  },
+  'runs a collect that reads first beside its commit': {
+    writes: ['mail', 'debit'],
+    handle: ({ collect, debit }) => Promise.all([debit(), collect(500)]),
   },
 } satisfies Record<string, Habit>

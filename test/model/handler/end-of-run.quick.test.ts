@@ -133,9 +133,99 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
     expect(await play(runner, handle)).toMatchObject({ state: 'handled', writes: ['declined'], runs: 1 })
   })
 
-  it('may commit inside a collect', async () => {
-    const handle = ({ outbox, debit, mail }: Tools) => outbox.collect((tx) => debit().then(() => tx.enqueue(mail)))
-    expect(await play(runner, handle)).toMatchObject({ state: 'handled', writes: ['debit'], runs: 1 })
+  it('may decline with a transact after a failed condition', async () => {
+    const end = await play(runner, (tools) => tools.ctx.commit([overdraw(tools)]).catch(tools.declineByTransact))
+    expect(end).toMatchObject({ state: 'handled', writes: ['declined'], runs: 1 })
+  })
+
+  it('has its run ended if it keeps repeating a fallback, also while its commit waits for that', async () => {
+    const handle = ({ transact, declineByTransact, debit }: Tools) => {
+      const decline = async () => {
+        while (!(await declineByTransact().catch(() => {})));
+      }
+      return Promise.all([debit(), transact().catch(decline)])
+    }
+    const end = await play(runner, handle, outage('denied', 'mail', 3))
+    expect(end).toMatchObject({ writes: ['debit', 'mail'], runs: 2, logs: expect.stringContaining('keeps repeating') })
+  })
+
+  it('gets an error for each of many different calls after a denied commit', async () => {
+    let errors = 0
+    const handle = ({ debit, outbox, write }: Tools) =>
+      debit().catch(async () => {
+        for (let n = 0; n < 20; n += 1) await outbox.transact({ writes: [write(`line ${n}`)] }).catch(() => errors++)
+      })
+    expect(await play(runner, handle, outage('denied', 'debit', 3))).toMatchObject({ writes: ['debit'], runs: 2 })
+    expect(errors).toBe(20)
+  })
+
+  it('is retried for a call that was refused, although it has repeated the failed one with success', async () => {
+    const handle = async ({ transact, outbox, write, mail, clock }: Tools) => {
+      await transact().catch(() => {})
+      await outbox.transact({ writes: [write('debit')], events: [{ ...mail, key: 'debit' }] }).catch(() => {})
+      await clock.sleep(4000).then(transact)
+    }
+    expect(await play(runner, handle, outage('denied', 'mail', 3))).toMatchObject({
+      writes: ['debit', 'mail'],
+      runs: 2,
+    })
+  })
+
+  it('still sends a transact if another one has failed after its commit', async () => {
+    let result: unknown
+    const handle = async ({ debit, transact, outbox, mail }: Tools) => {
+      await debit()
+      await transact().catch(() => {})
+      result = await outbox.transact({ events: [{ ...mail, key: 'other' }] })
+    }
+    await play(runner, handle, outage('denied', 'mail'))
+    expect(result).toMatchObject({ duplicate: false })
+  })
+
+  it('does not hold back the transact of a timer that outlives its denied run', async () => {
+    const handle = ({ ctx, debit, transact, clock }: Tools) => {
+      if (ctx.attempt === 1) void clock.sleep(300).then(transact)
+      return debit()
+    }
+    expect(await play(runner, handle, outage('denied', 'debit', 3))).toMatchObject({ writes: ['debit', 'mail'] })
+  })
+
+  it.for<[string, Habit['handle'], number]>([
+    ['commits', ({ outbox, debit }) => outbox.collect(debit), 0],
+    ['commits in a further collect', ({ outbox, debit }) => outbox.collect(() => outbox.collect(debit)), 0],
+    [
+      'awaits its commit',
+      ({ outbox, debit }) => {
+        const committed = debit()
+        return outbox.collect(async () => void (await committed))
+      },
+      0,
+    ],
+    [
+      'waits for its commit in a way that nothing shows',
+      ({ outbox, debit }) => {
+        const committed = debit().then(() => {})
+        return outbox.collect(() => committed)
+      },
+      5000,
+    ],
+  ])('may have a collect that %s', async ([, handle, waitMs]) => {
+    const end = await play(runner, handle)
+    expect(end).toMatchObject({ state: 'handled', writes: ['debit'], runs: 1 })
+    expect(end.firstRunMs).toBeLessThan(waitMs + 200)
+  })
+
+  it('is retried if the read of a collect beside its commit fails', async () => {
+    const handle = ({ ctx, outbox, debit, collect, clock }: Tools) => {
+      const read = () => clock.sleep(500).then(() => Promise.reject(new Error('throttled')))
+      return Promise.all([debit(), ctx.attempt === 1 ? outbox.collect(read) : collect(500)])
+    }
+    expect(await play(runner, handle)).toMatchObject({ writes: ['debit', 'mail'], runs: 2, attempts: 1 })
+  })
+
+  it('may commit after it has caught the error of a function of collect', async () => {
+    const handle = ({ outbox, decline }: Tools) => outbox.collect(() => Promise.reject(new Error('no'))).catch(decline)
+    expect(await play(runner, handle)).toMatchObject({ state: 'handled', writes: ['declined'], runs: 1 })
   })
 
   it('does not wait for a collect once it has thrown', async () => {
