@@ -178,6 +178,31 @@ describe('in a consumer', () => {
     for (const run of shop.done) expect(named).toContain(ids[KEYS.indexOf(run.slice('mail '.length))])
   })
 
+  describe.each([
+    ['all', false],
+    ['by id', true],
+  ])('a forced move of %s', (_, isById) => {
+    it.each([
+      ['fails', 4],
+      ['is killed', 4],
+      ['is killed', 8],
+    ] as const)('that %s at move %i names all eight events for the replay when it is repeated', async (fault, n) => {
+      const { shop, ids } = await split()
+      const request = { ...MOVE, select: { ...MOVE.select, ...(isById && { ids }) }, force: true }
+      const steps = [(system: OutboxSystem) => redrive(system, request)]
+      const site = { wire: shop.operator, system: shop.direct, steps }
+      await untilFault(site, nth(n, asks('TransactWrite', 'moved')), fault)
+      await shop.run(MINUTE)
+
+      const events = idsToReplay(await redrive(shop.direct, request)).map((id) => ({ id }))
+      await shop.run(MINUTE)
+      await replay(shop.direct, { ...ANN, events, handlers: ['c/sms'], missing: true })
+      await shop.run(MINUTE)
+      expect(shop.done.sort()).toEqual(inBoth(KEYS))
+      expect(idsToReplay(await redrive(shop.direct, request))).toEqual([])
+    })
+  })
+
   it('`force` with an id does not move the events that are parked behind it', async () => {
     const { shop, ids } = await split({ keys: ['1', '2'], group: 'g' })
     const forced = await redrive(shop.direct, { ...MOVE, select: { ...MOVE.select, ids: [ids[0]] }, force: true })
@@ -217,6 +242,7 @@ describe('in a consumer', () => {
       await redrive(shop.direct, { ...MOVE, select: { ...MOVE.select, ids: [ids[0]] }, force: true })
       await shop.run(MINUTE)
       expect([shop.done, await shop.listed()]).toEqual([['mail 1'], ['2 dead']])
+      expect(idsToReplay(await redrive(shop.direct, { ...MOVE, force: true }))).toEqual([])
     })
 
     it('stay even with `force` if the outbox table cannot be read', async () => {
