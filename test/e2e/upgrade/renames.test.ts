@@ -144,3 +144,31 @@ it('`search` shows a dead letter that the last release has moved to one part of 
   await shop.run(HOUR)
   expect(shop.done.toSorted()).toEqual(['label 1', 'label 2', 'pack 1', 'pack 2'])
 })
+
+/** The changelog's step for a handler that has replaced a paused one. */
+it.each([
+  ['goes on if that pause is ended before the upgrade', true],
+  ['waits after the upgrade until the printed `resume` otherwise', false],
+])('a handler that has run in the last release despite the pause of its former name %s', async (_, isEnded) => {
+  const api = await load(LAST_RELEASE, 'src/index.ts', 'src/consumer/index.ts', 'src/ops/index.ts')
+  const shop = openWiredShop({ api, names: ['old'] })
+  shop.fix()
+  await shop.order([1])
+  await api.pause(shop.system, { ...ANN, name: 'c/old' })
+  shop.deploy({ names: ['new'] })
+  await shop.order([2])
+  await shop.run(HOUR)
+  expect((await api.readStatus(shop.system)).pauses).toMatchObject([{ name: 'c/old' }])
+  if (isEnded) await api.resume(shop.system, { name: 'c/old' })
+
+  shop.deploy({ api: await load('main', 'src/index.ts', 'src/consumer/index.ts'), names: ['new'] })
+  await shop.order([3])
+  await shop.run(10 * MINUTE)
+  if (!isEnded) {
+    expect(shop.done).toEqual(['old 1', 'new 2'])
+    expect((await typeIn(shop, 'status')).words).toMatch(/c\/new has taken its place.* resume c\/old/)
+    expect((await typeIn(shop, 'resume c/old --yes')).code).toBe(0)
+    await shop.run(10 * MINUTE)
+  }
+  expect(shop.done).toEqual(['old 1', 'new 2', 'new 3'])
+})
