@@ -18,7 +18,7 @@ import type { CheckedSystem } from '../system.ts'
 
 /** What a command has found out about an earlier row of the group. */
 export type EarlierEvent = {
-  /** Whether it lies outside the period, and a repair without a period would take it up. */
+  /** Whether it lies outside the period, and still holds up the later events. For a repair, it is then unfinished. */
   readonly isLeftBehind: boolean
   /** The handlers for which the search may end here. */
   readonly handledBy: readonly string[]
