@@ -37,7 +37,7 @@ function checkSize({ name, load }: TableFacts, keepSeconds: number, handlers: nu
   const maxRows = maxVerifiableRows(keepSeconds, handlers)
   if (load === undefined || load.rows <= maxRows) return []
 
-  const rate = Number((maxRows / keepSeconds).toPrecision(2))
+  const rate = Math.floor(maxRows / keepSeconds / 10) * 10
   return [
     {
       ...ADVICE,

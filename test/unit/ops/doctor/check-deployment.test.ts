@@ -351,13 +351,13 @@ describe('for customized deployments, `doctor`', () => {
 
   it.each<[number, readonly DeclaredHandlers[], number | undefined, string | undefined]>([
     [450, [THREE], undefined, undefined],
-    [470, [THREE], undefined, 'about 460 events a second, with 3 handlers'],
-    [470, [THREE], 1.5, 'about 460 events a second, with 3 handlers'],
+    [470, [THREE], undefined, 'about 450 events a second, with 3 handlers'],
+    [470, [THREE], 1.5, 'about 450 events a second, with 3 handlers'],
     [470, [THREE], 0.9, undefined],
     [470, [{}, {}, {}], undefined, 'with 3 handlers'],
     [470, [SPREAD], undefined, undefined],
     [470, [SPREAD, SPREAD, {}], undefined, 'with 3 handlers'],
-    [800, [SPREAD], undefined, 'about 760 events a second, with 1 handler '],
+    [800, [SPREAD], undefined, 'about 750 events a second, with 1 handler '],
   ])('compares %i events a second with what the verifier can check for %j', (rate, declared, passDays, advice) => {
     const consumer = { name: 'c', ledgerTable: 'ledger', queueUrl: '', deadLetterQueueUrl: '' }
     const names = { ...sound.names, consumers: declared.map((one) => ({ ...consumer, ...one })) }
