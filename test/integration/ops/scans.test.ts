@@ -284,16 +284,27 @@ describe('a long command', () => {
     expect((await typeIn(shop, line)).words).toMatch(text)
   })
 
-  it('`forget --scan` says once how long a large ledger takes, also without a terminal', async () => {
-    const { shop } = await open()
-    shop.operator.always(
-      asks('Scan', '"TotalSegments":32'),
-      precededBy(() => shop.skip(MINUTE)),
-    )
-    shortenPages(shop.operator, 1)
-    enlarge(shop.operator, shop.ledgerTable, 256, { ProvisionedThroughput: { ReadCapacityUnits: 4000 } })
-    const { err } = await typeIn(shop, 'forget shop --group a --scan')
-    expect(err.match(/That takes.*/g)).toEqual(['That takes about 30 min.'])
+  it.each(['forget', 'show'])(
+    '`%s --scan` says once how long a large ledger takes, also without a terminal',
+    async (name) => {
+      const { shop } = await open()
+      shop.operator.always(
+        asks('Scan', '"TotalSegments":32'),
+        precededBy(() => shop.skip(MINUTE)),
+      )
+      shortenPages(shop.operator, 1)
+      enlarge(shop.operator, shop.ledgerTable, 256, { ProvisionedThroughput: { ReadCapacityUnits: 4000 } })
+      const { err } = await typeIn(shop, `${name} shop --group a --scan`)
+      expect(err.match(/That takes.*/g)).toEqual(['That takes about 30 min.'])
+    },
+  )
+
+  it('a dry run of `redrive --per-second` says how long the sending takes', async () => {
+    const shop = openWiredShop()
+    await shop.order([...Array(60).keys()])
+    expect((await typeIn(shop, 'redrive --all --per-second 1')).words).toContain('sending takes about 1 min')
+    for (const rate of ['', ' --per-second 2'])
+      expect((await typeIn(shop, `redrive --all${rate}`)).words).not.toContain('sending takes')
   })
 
   it('says nothing of a few seconds', () => {
