@@ -18,6 +18,7 @@ export async function runCommand(
   env: Record<string, string> = {},
   signal?: AbortSignal,
   ask?: (question: string) => Promise<string>,
+  flush?: Io['flush'],
 ): Promise<Ran> {
   let out = ''
   let err = ''
@@ -33,6 +34,7 @@ export async function runCommand(
       env,
       isTerminal: false,
       ...(ask && { ask }),
+      ...(flush && { flush }),
       columns: 80,
       signal: signal ?? new AbortController().signal,
     },

@@ -3,7 +3,7 @@ import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { durationText, progressText, watchTimeLeft } from '../../../src/ops/format.ts'
 import { forget, replay, showGroup, verify } from '../../../src/ops/index.ts'
-import { streamEvents } from '../../../src/ops/replay/search-events.ts'
+import { eventsSince } from '../../../src/ops/store/dynamo-outbox-rows.ts'
 import { scanInOrder, scanOfAnySize } from '../../../src/ops/store/dynamo-scan.ts'
 import { scanSeconds } from '../../../src/ops/store/scan-plan.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
@@ -12,7 +12,7 @@ import { beginPass, continuePass, type VerifyPass } from '../../../src/ops/verif
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { checkScans } from '../../e2e/deploy/scan-assumptions.ts'
 import { sampleOf } from '../../model/runs.ts'
-import { HOUR, MINUTE } from '../../support/durations.ts'
+import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { asks, nth, precededBy, refused } from '../../support/faults/wire.ts'
 import { jsonLines } from '../../support/json-lines.ts'
@@ -43,6 +43,25 @@ describeOnBoth('the filters and segments of a scan', 'outboxTable', (openTable) 
     await checkScans({ client, outboxTable: tableName, ledgerTable: (await openTable()).tableName })
   })
 })
+
+it('a scan has no filter while the stored times gain a digit', () => {
+  const longer = 36 ** 6 * 1000
+  const hasFilter = (now: number): boolean =>
+    eventsSince({ clock: { ...createManualClock(), now: () => now } }, now - HOUR) !== undefined
+  expect([-60 * DAY, -DAY, MINUTE, DAY].map((ms) => hasFilter(longer + ms))).toEqual([true, false, false, true])
+})
+
+it.each(['search', 'replay --handler c/pay --scan'])(
+  '`%s` calls no type unknown after a quiet period',
+  async (command) => {
+    const { shop } = await open()
+    shop.skip(HOUR)
+    expect((await typeIn(shop, `${command} --source shop --type order.placed --from 5m`)).words).not.toContain(
+      'Nothing matches',
+    )
+    expect((await typeIn(shop, `${command} --source shop --type order.plced`)).words).toContain('Nothing matches')
+  },
+)
 
 describe('a scan beside producers', () => {
   const PAGES = 256
@@ -256,14 +275,13 @@ describe('`search --ndjson`', () => {
   it('reads no further while its reader is slow', async () => {
     const { shop } = await open()
     shortenPages(shop.operator, 10)
-    const request = { data: true, limit: Number.POSITIVE_INFINITY }
-    const { count } = await streamEvents(checkSystem('test', shop.system), request, async () => {
+    const sentMeanwhile: number[] = []
+    const { out } = await typeIn(shop, 'search --ndjson', async () => {
       const sent = shop.operator.requests.length
       for (let turns = 0; turns < 5; turns += 1) await setImmediate()
-      expect(shop.operator.requests).toHaveLength(sent)
-      return 'taken'
+      sentMeanwhile.push(shop.operator.requests.length - sent)
     })
-    expect(count).toBe(24)
+    expect([jsonLines(out).length, sentMeanwhile.length > 2, Math.max(...sentMeanwhile)]).toEqual([24, true, 0])
   })
 })
 

@@ -7,7 +7,11 @@ import { REGION } from '../outbox-rows.ts'
 import type { WiredShop } from './wired-shop.ts'
 
 /** Runs a command against a wired shop, in its virtual time. `words` is all that it printed, without line breaks. */
-export async function typeIn(shop: WiredShop, line: string): Promise<Ran & { readonly words: string }> {
+export async function typeIn(
+  shop: WiredShop,
+  line: string,
+  flush?: () => Promise<unknown>,
+): Promise<Ran & { readonly words: string }> {
   const { dynamo, sqs, outboxTable, consumers } = shop.system
   const spies = [
     vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(dynamo.send),
@@ -22,7 +26,7 @@ export async function typeIn(shop: WiredShop, line: string): Promise<Ran & { rea
 
   try {
     const argv = [...line.split(' '), '--outbox-table', outboxTable, ...where, '--region', REGION]
-    const ran = await runCommand(argv, { DYNAMODB_OUTBOX_BY: 'ann' })
+    const ran = await runCommand(argv, { DYNAMODB_OUTBOX_BY: 'ann' }, undefined, undefined, flush)
     return { ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') }
   } finally {
     for (const spy of spies) spy.mockRestore()

@@ -67,6 +67,19 @@ describe('the rows of workers', () => {
     expect(scansOf(world)).toBe(2)
   })
 
+  it('are fine if a worker that is behind has finished one shortly before the period', async () => {
+    const world = openWiredWorkers()
+    await world.write(...Array.from({ length: 40 }, (_, data) => ({ data })))
+    await world.pass(7 * HOUR)
+    const worker = world.start([world.handler('mail', () => world.clock.sleep(20_000))], { concurrency: 1 })
+    await world.pass(3 * MINUTE)
+    await worker.stop()
+    await world.pass(HOUR)
+
+    const from = world.clock.now() - MINUTE
+    expect(await world.answered(verify(world.system, { onEstimate: () => true, from }))).toMatchObject({ ok: true })
+  })
+
   it('are fine behind a dead letter while a worker runs, and unchecked once it has stopped', async () => {
     const world = openWiredWorkers()
     await world.write(...['a', 'b', 'c'].map((data) => ({ data, group: 'g' })))
