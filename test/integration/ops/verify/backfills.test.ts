@@ -7,7 +7,8 @@ import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wire
 const CHECK = { afterSeconds: 0, onEstimate: () => true }
 
 async function backfill(shop: WiredShop, handler: string): Promise<void> {
-  await replay(shop.system, { ...ANN, source: 'shop', handlers: [handler], force: true, onEstimate: () => true })
+  const options = { ...ANN, source: 'shop', handlers: [handler], force: true, again: true, onEstimate: () => true }
+  expect((await replay(shop.system, options)).replayed).toBeGreaterThan(0)
   await shop.run(HOUR)
 }
 
