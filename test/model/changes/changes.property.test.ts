@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { TRIES_ALL } from '../runs.ts'
 import { holds } from '../simulator/holds.ts'
 import { BY_HAND, DONE, EXPIRED, type Tally } from './oracle.ts'
-import { lateSplits, plans, type Runner } from './plan.ts'
+import { lateSplits, plans, type Runner, renamesInMoves } from './plan.ts'
 import { play, REPORTED } from './play.ts'
 import { FAILED, KILLED } from './shell.ts'
 
@@ -42,4 +42,8 @@ it('a split loses no work of a dead letter that is older than its outbox row', a
   const tally: Tally = new Map()
   await holds(lateSplits, 5, (plan) => play('consumer', plan, tally))
   expect(tally.get(EXPIRED)).toBeGreaterThan(0)
+})
+
+it('verify reports nothing after the canary of a move and a rename', async () => {
+  await holds(renamesInMoves, 10, (plan) => play('consumer', plan, new Map()))
 })

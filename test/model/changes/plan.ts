@@ -148,3 +148,18 @@ export const lateSplits: fc.Arbitrary<Plan> = plans.map(({ releases, ...plan }) 
     traffic: { ...one.traffic, before: [{ group: 'g', type: 't', trouble: 'refused', nth: 0 }, ...one.traffic.before] },
   })),
 }))
+
+/** One release that moves a handler and renames another, in a canary. `plans` seldom has one. */
+export const renamesInMoves: fc.Arbitrary<Plan> = plans.map(({ releases, ...plan }) => ({
+  ...plan,
+  faults: [],
+  releases: releases.slice(0, 1).map((one) => ({
+    ...one,
+    idleMs: 0,
+    agedMs: 0,
+    edits: [{ kind: 'rename', nth: one.edits[0]?.nth ?? 0, types: [] }],
+    also: 'move',
+    overlapMs: 10 * MINUTE,
+    rollback: undefined,
+  })),
+}))

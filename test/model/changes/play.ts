@@ -73,9 +73,7 @@ async function playRelease(world: World, editor: Editor, old: Version, planned: 
   await finishChange(world, { last, other, from, sendsMissed, rollback, beforeSending })
 
   await warmUp(world)
-  // In the canary of a move, `verify` takes a handler that has moved for a second former name of a renamed one.
-  const isCanaryOfMove = next.parts.length > old.parts.length && release.overlapMs > 0
-  await audit(world, last, rollback !== undefined || isCanaryOfMove)
+  await audit(world, last, rollback !== undefined)
   return last
 }
 
