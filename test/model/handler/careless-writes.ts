@@ -8,7 +8,7 @@ import { increment, type Site } from '../simulator/site.ts'
 
 export type Tools = ReturnType<typeof toolsFor>
 
-export function toolsFor({ dynamo }: Site, process: Process, name: string, ctx: HandlerContext) {
+export function toolsFor({ dynamo, ledger }: Site, process: Process, name: string, ctx: HandlerContext) {
   const { clock } = process
   const outbox = createOutbox({ client: dynamo.clientFor(process), clock, tableName: 'outbox', region: REGION })
   const mail = { source: 'mail', type: 'requested', key: name, data: {} }
@@ -19,6 +19,10 @@ export function toolsFor({ dynamo }: Site, process: Process, name: string, ctx: 
     write,
     mail,
     clock,
+    loseClaim: () => {
+      for (const item of ledger.items())
+        if (item.status?.S === 'running') ledger.put({ ...item, token: { S: 'other' } })
+    },
     debit: () => ctx.commit([write('debit')]),
     decline: () => ctx.commit([write('declined')]),
     transact: () => outbox.transact({ writes: [write('mail')], events: [mail] }),

@@ -138,15 +138,25 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
     expect(end).toMatchObject({ state: 'handled', writes: ['declined'], runs: 1 })
   })
 
-  it('has its run ended if it keeps repeating a fallback, also while its commit waits for that', async () => {
-    const handle = ({ transact, declineByTransact, debit }: Tools) => {
-      const decline = async () => {
-        while (!(await declineByTransact().catch(() => {})));
-      }
-      return Promise.all([debit(), transact().catch(decline)])
+  const keepDeclining = async ({ declineByTransact }: Tools) => {
+    for (let tries = 0; tries < 100; tries += 1) await declineByTransact().catch(() => {})
+  }
+
+  it('has its run ended if it keeps repeating a fallback after it has lost its claim', async () => {
+    let runs = 0
+    const handle = (tools: Tools) => {
+      if (runs++ === 0) tools.loseClaim()
+      return tools.debit().catch(() => keepDeclining(tools))
     }
+    const logs = expect.stringContaining('keeps repeating')
+    expect(await play(runner, handle)).toMatchObject({ writes: ['debit'], runs: 2, logs })
+  })
+
+  it('has its run ended at once if it keeps repeating a fallback while its commit waits for that', async () => {
+    const handle = (tools: Tools) => Promise.all([tools.debit(), tools.transact().catch(() => keepDeclining(tools))])
     const end = await play(runner, handle, outage('denied', 'mail', 3))
     expect(end).toMatchObject({ writes: ['debit', 'mail'], runs: 2, logs: expect.stringContaining('keeps repeating') })
+    expect(end.firstRunMs).toBeLessThan(200)
   })
 
   it('gets an error for each of many different calls after a denied commit', async () => {
@@ -281,6 +291,23 @@ describe.for(RUNNERS)('a handler in a %s', (runner) => {
     let rejections = 0
     const end = await play(runner, handle, [], { timeoutSeconds: 3, maxAttempts: 1 })
     expect([end.state, end.failure, rejections]).toEqual(['dead', expect.stringContaining('(timeoutSeconds)'), 10])
+  })
+
+  it('does not block the event loop if it keeps repeating a commit after it has returned', async () => {
+    let rejections = 0
+    const repeat = async ({ clock, debit }: Tools) => {
+      await clock.sleep(1)
+      for (let tries = 0; tries < 1000; tries += 1) await debit().catch(() => (rejections += 1))
+    }
+    expect([(await play(runner, (tools) => void repeat(tools))).writes, rejections]).toEqual([[], 10])
+  })
+
+  it('commits within its timeoutSeconds, although a collect waits for that commit', async () => {
+    const handle = ({ outbox, debit }: Tools) => {
+      const committed = debit().then(() => {})
+      return outbox.collect(() => committed)
+    }
+    expect((await play(runner, handle, [], { timeoutSeconds: 3 })).firstRunMs).toBeLessThan(1700)
   })
 
   it('waits for a collect only until its timeoutSeconds', async () => {

@@ -77,6 +77,16 @@ describe.for([1, 3])('with %i workers, the handler of a grouped event', (workers
   })
 })
 
+it('a slow run keeps its slot of the concurrency until it ends', async () => {
+  const site = open(takes(200), { concurrency: 1 })
+  await site.pass(1000)
+  site.write('other')
+  await site.pass(195_000)
+  expect(site.runs).toEqual(['g1'])
+  await site.pass(15_000)
+  expect(site.effects.toSorted()).toEqual(['h g1', 'h g2', 'h other1'])
+})
+
 it('a run that sleeps after a throttled commit is retried after ten leases, without using up an attempt', async () => {
   const outages = [{ target: 'dynamo', op: 'TransactWriteItems', kind: 'throttled', from: 0, seconds: 90 }] as const
   const site = open(({ commit }) => commit([increment('first')]).catch(never), { outages })
