@@ -37,6 +37,18 @@ export function descriptionsLike(root: Description, { parent, name }: Place): De
   return [...members].flatMap((member) => partsOf(root, member))
 }
 
+/** Whether a side of this union can accept a missing value, and leave it without a default. */
+export function hasSideWithout(
+  root: Description,
+  union: Description,
+  isDefault: (one: Description) => boolean,
+): boolean {
+  const isLax = (one: Description): boolean => Boolean(one.isOptional ?? one.getDefault ?? one.getFallback)
+  const isTyped = (one: Description): boolean => (one.type ?? choicesOf(one)) !== undefined
+  const sides = (union.anyOf ?? union.oneOf ?? []).filter(isObject).map((side) => partsOf(root, side))
+  return sides.some((parts) => !parts.some(isDefault) && (parts.some(isLax) || !parts.some(isTyped)))
+}
+
 const lettersOf = (name: string): string => name.replace(/[^\p{L}\d]/gu, '').toLowerCase()
 const partsOf = (root: Description, description: Description): Description[] => branchesOf(root, description).flat()
 

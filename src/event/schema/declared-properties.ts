@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isObject } from '../../base/members.ts'
 import type { StandardSchema } from '../standard-schema.ts'
-import { type Branch, declarationsAt, descriptionsLike, isBehindPreprocess } from './branches.ts'
+import { type Branch, declarationsAt, descriptionsLike, hasSideWithout, isBehindPreprocess } from './branches.ts'
 import { valuesIn } from './compare.ts'
 import { describe } from './describe.ts'
 import type { Description } from './description.ts'
@@ -12,12 +12,18 @@ type Deviation = { readonly place: Place; readonly defaults: unknown[] }
 
 /**
  * Tells whether a schema declares a default for a property that the data lacks. In a union, each branch that the data
- * can take must have one. An empty default counts as none, because a transform fills it in with `??` or `||`.
+ * can take must have one, and so must each optional side of the property's own union. An empty default counts as none,
+ * because a transform fills it in with `??` or `||`.
  */
 export function declarationOf(schema: StandardSchema, place: Place): 'default' | 'no-default' | 'unknown' {
-  const declarations = declarationsAt(describe(schema).input, place)
+  const { input } = describe(schema)
+  const declarations = declarationsAt(input, place)
   if (declarations.flat().length === 0) return 'unknown'
-  return declarations.every((branch) => branch.some(hasDefault)) ? 'default' : 'no-default'
+
+  const isBypassed = (one: Description): boolean => !hasDefault(one) && hasSideWithout(input, one, hasDefault)
+  const without = declarations.filter((branch) => !branch.some(hasDefault) || branch.some(isBypassed))
+  if (without.length === 0) return 'default'
+  return without.every((branch) => branch.some(({ hidesDefault }) => hidesDefault)) ? 'unknown' : 'no-default'
 }
 
 function hasDefault(description: Description): boolean {
@@ -27,7 +33,7 @@ function hasDefault(description: Description): boolean {
 
 const isEmpty = (value: unknown): boolean => (value ?? '') === ''
 
-/** Returns the single values in an added property that are not what the schema declares as a default or fallback. */
+/** Returns the single values in an added property that are not what the schema declares as its default. */
 export function undeclaredValuesIn(schema: StandardSchema, added: Place): Place[] {
   return deviationsIn(schema, added)?.map(({ place }) => place) ?? leavesIn(added)
 }
@@ -48,7 +54,8 @@ function deviationsIn(schema: StandardSchema, added: Place): Deviation[] | undef
 
   // The default of a pipe's last step shows only in the output, where the branch is unknown.
   const isInOutput = !descriptions.some(declaresValue) && !descriptionsLike(input, added).some(declaresValue)
-  const defaults = valuesOf(isInOutput ? descriptionsLike(output, added) : descriptions)
+  // A missing value with a fallback stays missing, as each invalid value stays as it was given.
+  const defaults = defaultsOf(isInOutput ? descriptionsLike(output, added) : descriptions)
   return defaults.length === 0 ? undefined : deviationsFrom(defaults, added, input)
 }
 
@@ -86,8 +93,9 @@ export function hasFallback(schema: StandardSchema, place: Place, output: unknow
 
 /** Whether Zod declares a property as `unknown` or `any`, without a fallback or a transform of its own. */
 export function isUnchecked(schema: StandardSchema, place: Place): boolean {
+  // The `optional` of Zod Mini only wraps another description.
   const descriptions = declarationsAt(describe(schema).input, place).flat()
-  return descriptions.length > 0 && descriptions.every((description) => description.isUnchecked)
+  return descriptions.length > 0 && descriptions.every((one) => one.isUnchecked ?? (one.isOptional && one.allOf))
 }
 
 /**
@@ -110,10 +118,13 @@ export function declaredNames(schema: StandardSchema): Set<string> {
 }
 
 const declaresValue = (one: Description): boolean => 'default' in one || 'getDefault' in one || 'getFallback' in one
-const valuesOf = (descriptions: Description[]): unknown[] =>
-  descriptions
-    .flatMap((one) => [one.default, ...resultOf(one.getDefault), ...resultOf(one.getFallback)])
-    .filter((value) => value !== undefined && typeof value !== 'function')
+const isValue = (value: unknown): boolean => value !== undefined && typeof value !== 'function'
+const defaultsOf = (descriptions: Description[]): unknown[] =>
+  descriptions.flatMap((one) => [one.default, ...resultOf(one.getDefault)]).filter(isValue)
+const valuesOf = (descriptions: Description[]): unknown[] => [
+  ...defaultsOf(descriptions),
+  ...descriptions.flatMap(({ getFallback }) => resultOf(getFallback)).filter(isValue),
+]
 
 /** The list is empty if the function throws, as a fallback does that expects the issues as its argument. */
 function resultOf(getter: (() => unknown) | undefined): unknown[] {

@@ -1,4 +1,4 @@
-import type { Description, Side } from './description.ts'
+import { type Description, describeParts, type Side } from './description.ts'
 
 /** The public properties of Valibot's schemas. A pipe also has those of its first step. */
 type Valibot = {
@@ -13,31 +13,39 @@ type Valibot = {
   readonly value?: Valibot
   readonly rest?: Valibot
   readonly options?: readonly Valibot[]
+  readonly getter?: () => Valibot
   readonly literal?: unknown
   readonly default?: unknown
   readonly fallback?: unknown
 }
 
 const OPTIONAL = ['optional', 'exact_optional', 'nullish']
+const UNCHECKED = ['unknown', 'any']
 
 /** Valibot has no JSON Schema without another package, but a schema is a plain object that shows its parts. */
-export function describeValibot(schema: Valibot | object, side: Side): Description {
-  const part: Valibot = schema
-  const last = side === 'output' ? part.pipe?.findLast(({ kind }) => kind === 'schema') : undefined
-  if (last) return describeValibot(last, side)
+export const describeValibot = (schema: object, side: Side): Description =>
+  describeParts<Valibot>(schema, (part, describe) => {
+    const last = side === 'output' ? part.pipe?.findLast(({ kind }) => kind === 'schema') : undefined
+    if (last) return { allOf: [describe(last)] }
+    const checking = UNCHECKED.includes(part.type ?? '') && part.pipe?.slice(1).find(({ kind }) => kind === 'schema')
+    if (checking) return { allOf: [describe(checking)], isPreprocessed: true }
 
-  // Nothing here could await an async function, so it is not called.
-  const getter = (value: unknown) => () => (typeof value === 'function' && !part.async ? value() : value)
-  return {
-    ...describeType(part, (inner) => describeValibot(inner, side)),
-    ...(isOptional(part) && part.default !== undefined && { getDefault: getter(part.default) }),
-    ...('fallback' in part && !acceptsNoValue(part) && { getFallback: getter(part.fallback) }),
-  }
-}
+    // Nothing here could await an async function, so it is not called.
+    const getter = (value: unknown) => () => (typeof value === 'function' && !part.async ? value() : value)
+    return {
+      ...describeType(part, describe),
+      ...(isOptional(part) && { isOptional: true }),
+      ...(isOptional(part) && part.default !== undefined && { getDefault: getter(part.default) }),
+      ...('fallback' in part && !acceptsNoValue(part) && { getFallback: getter(part.fallback) }),
+    }
+  })
 
 function describeType(part: Valibot, describe: (inner: Valibot) => Description): Description {
   const { type = '', wrapped, entries, items, item, value, rest, options = [] } = part
-  if (wrapped) return { allOf: [describe({ ...wrapped, default: undefined })] }
+  if (wrapped)
+    return { allOf: [describe(wrapped.default === undefined ? wrapped : { ...wrapped, default: undefined })] }
+  // A getter with a parameter depends on the data.
+  if (part.getter?.length === 0 && !part.async) return { allOf: [describe(part.getter())] }
   if (item) return { type: 'array', items: describe(item) }
   if (items) return { type: 'array', prefixItems: items.map(describe), items: rest ? describe(rest) : false }
   if (value) return { type: 'object', additionalProperties: describe(value) }
@@ -47,7 +55,7 @@ function describeType(part: Valibot, describe: (inner: Valibot) => Description):
       type: 'object',
       properties: Object.fromEntries(fields.map(([name, field]) => [name, describe(field)])),
       required: fields.filter(([, field]) => !isOptional(field)).map(([name]) => name),
-      additionalProperties: rest ? describe(rest) : false,
+      additionalProperties: rest ? describe(rest) : type === 'loose_object' && {},
     }
   }
 

@@ -16,6 +16,10 @@ export type Description = {
   readonly $defs?: Readonly<Record<string, Description>>
   /** Returns the default as it is now. It can depend on the time, or on the current request. */
   readonly getDefault?: () => unknown
+  /** It may have a default, whose value its library does not show. */
+  readonly hidesDefault?: boolean
+  /** It accepts a missing value. */
+  readonly isOptional?: boolean
   /** Returns what replaces an invalid value. */
   readonly getFallback?: () => unknown
   /** The value is changed before it is checked, so it need not look as described. */
@@ -25,3 +29,23 @@ export type Description = {
 }
 
 export type Side = 'input' | 'output'
+
+/** The converter of Standard JSON Schema. */
+export type Converter = Readonly<Record<Side, (options: object) => Description>>
+export const TARGET = 'draft-2020-12'
+
+/** Describes each part of a schema once, so a recursive schema gets a description that contains itself. */
+export function describeParts<Part>(
+  root: Part,
+  describePart: (part: Part, describe: (inner: Part) => Description) => Description,
+): Description {
+  const known = new Map<Part, Description>()
+  const describe = (part: Part): Description => {
+    const found = known.get(part)
+    if (found) return found
+    const description = {}
+    known.set(part, description)
+    return Object.assign(description, describePart(part, describe))
+  }
+  return describe(root)
+}

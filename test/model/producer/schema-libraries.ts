@@ -5,6 +5,7 @@ import * as Schema from 'effect/Schema'
 import * as SchemaGetter from 'effect/SchemaGetter'
 import * as v from 'valibot'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { CHANGES, COUNT, DEPOT, FALLBACK, type Leaf, mapValues, type Shape } from './schema-shapes.ts'
 
@@ -205,6 +206,8 @@ const EFFECT: Library<Codec> = {
 
 export const LIBRARIES = {
   Zod: (shape) => build(ZOD, shape),
+  // Zod Mini has the same definitions as Zod, but no JSON Schema.
+  'Zod Mini': (shape) => mini.lazy(() => build(ZOD, shape)),
   Valibot: (shape) => build(VALIBOT, shape),
   ArkType: (shape) => ark(build(ARKTYPE, shape)),
   Effect: (shape) => Schema.toStandardSchemaV1(build(EFFECT, shape)),

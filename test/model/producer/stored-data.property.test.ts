@@ -111,8 +111,10 @@ async function refusedShare(
     }
     const { version, vendor, jsonSchema } = Object(schema['~standard'])
     const standard = { version, vendor, jsonSchema, validate }
-    // Valibot's declarations are properties of the schema.
-    const stored = await storedOrRefused({ ...(vendor === 'valibot' && schema), '~standard': standard }, data)
+    // The declarations of some libraries are properties of the schema.
+    const { _zod, ast } = Object(schema)
+    const parts = vendor === 'valibot' ? schema : { _zod, ast }
+    const stored = await storedOrRefused({ ...parts, '~standard': standard }, data)
     if (typeof stored === 'string') {
       expect(stored).not.toContain('SECRET')
       refused += 1
@@ -129,6 +131,7 @@ async function refusedShare(
 // ArkType takes long to compile a schema.
 describe.each([
   ['Zod', 300],
+  ['Zod Mini', 100],
   ['Valibot', 300],
   ['ArkType', 40],
   ['Effect', 300],
@@ -144,7 +147,7 @@ describe.each([
   })
 
   it('a schema that fills in or renames stores no extra property, and refuses less than 5 %', async () => {
-    for (const mix of [FILLING, library === 'Zod' ? PREPROCESSING : RENAMING]) {
+    for (const mix of [FILLING, library.startsWith('Zod') ? PREPROCESSING : RENAMING]) {
       const share = await refusedShare(build, mix, count)
       // In a sample, a single refusal can be more than that.
       if (TRIES_ALL) expect(share).toBeLessThan(0.05)
@@ -156,19 +159,19 @@ describe.each([
     await refusedShare(build, BRANCHING, count / 10, longUnions(BRANCHING, true))
   })
 
-  // Effect shows no declarations, and ArkType has no fallbacks.
-  it.runIf(library !== 'Effect')(
-    'a union stores no secret that one side fills in, whatever the other declares',
-    async () => {
-      const share = await refusedShare(build, EVERYDAY, count, filledUnions(EVERYDAY))
-      if (library !== 'ArkType') expect(share).toBeLessThan(0.01)
-    },
-  )
+  it('a union stores no secret that one side fills in, whatever the other declares', async () => {
+    const share = await refusedShare(build, EVERYDAY, count, filledUnions(EVERYDAY))
+    // ArkType has no fallbacks, and Effect does not show them.
+    if (library !== 'ArkType' && library !== 'Effect') expect(share).toBeLessThan(0.01)
+  })
 
-  it.runIf(library === 'Zod' || library === 'Valibot')(
-    'a declared fallback stores invalid values as given, and refuses less than 1 %',
+  it.runIf(library.startsWith('Zod') || library === 'Valibot')(
+    'a declared fallback stores invalid values as given, and refuses less than 1 %, or 5 % with instances',
     async () => {
       expect(await refusedShare(build, FALLING_BACK, count)).toBeLessThan(0.01)
+      // An instance can hide a value, so more writes are in doubt.
+      const share = await refusedShare(build, { ...FALLING_BACK, changes: ['instance'] }, count)
+      if (TRIES_ALL) expect(share).toBeLessThan(0.05)
     },
   )
 

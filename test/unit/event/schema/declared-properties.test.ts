@@ -1,8 +1,12 @@
 import { randomUUID } from 'node:crypto'
 import { type } from 'arktype'
+import * as Effect from 'effect/Effect'
+import * as Schema from 'effect/Schema'
+import * as SchemaGetter from 'effect/SchemaGetter'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
 import type { StandardSchema } from '../../../../src/event/define-event.ts'
 import { storedOrRefused } from '../../../support/setups/stored-event.ts'
 
@@ -20,13 +24,27 @@ describe('a secret that a transform fills in', () => {
     v.object({ kind: v.literal('a'), token: v.optional(v.string()) }),
     v.transform((all) => fill(all)),
   )
+  const miniFilling = mini.pipe(
+    mini.object({ kind: mini.literal('a'), token: mini.optional(mini.string()) }),
+    mini.transform((all) => fill(all)),
+  )
+  const miniOther = mini.object({ kind: mini.literal('b'), token: mini._default(mini.string(), 'none') })
+  const effectFill = { decode: SchemaGetter.transform(fill), encode: SchemaGetter.passthrough() } as never
+  const effectFilling = Schema.Struct({ kind: Schema.Literal('a'), token: Schema.optional(Schema.Trim) }).pipe(
+    Schema.decodeTo(Schema.Any, effectFill),
+  )
+  const effectOther = Schema.Struct({
+    kind: Schema.Literal('b'),
+    token: Schema.String.pipe(Schema.withDecodingDefault(Effect.succeed('none'))),
+  })
 
   it.each<[string, StandardSchema]>([
+    ['Zod Mini', mini.union([miniFilling, miniOther])],
+    ['Effect', Schema.toStandardSchemaV1(Schema.Union([effectFilling, effectOther]))],
     ['Zod', z.union([filling, other])],
     ['Zod, in the other order', z.union([other, filling])],
     ['a discriminated union', z.discriminatedUnion('kind', [filling, other])],
     ['a loose object', z.union([loose, other])],
-    ['a fallback instead', z.union([filling, other.extend({ token: z.string().catch('none') })])],
     ['a `preprocess` around it', z.preprocess((all) => structuredClone(all), z.union([filling, other]))],
     [
       'branches that only a refinement tells apart',
@@ -44,7 +62,52 @@ describe('a secret that a transform fills in', () => {
   const optional = holder(z.string().optional())
   const tree: z.ZodType = z.lazy(() => z.object({ leaf: optional.optional(), inner: tree.optional() }))
 
-  it.each<[string, z.ZodType, unknown]>([
+  const miniTree: mini.ZodMiniType = mini.lazy(() => mini.union([miniFilling, mini.array(miniTree)]))
+  const valibotTree: v.GenericSchema = v.lazy(() => v.union([valibotFilling, v.array(valibotTree)]))
+  const effectTree: Schema.Codec<unknown> = Schema.suspend(() =>
+    Schema.Union([effectFilling, Schema.Array(effectTree)]),
+  )
+  const valibotEither = v.optional(v.union([v.optional(v.string()), v.optional(v.string(), 'none')]))
+
+  it.each<[string, StandardSchema, unknown]>([
+    ['an optional side before its default', holder(z.union([z.string().optional(), z.string().default('none')])), {}],
+    [
+      'an undefined side before its default',
+      holder(z.union([z.undefined(), z.string().default('none')]).optional()),
+      {},
+    ],
+    [
+      'such a union in Valibot',
+      v.pipe(
+        v.object({ token: valibotEither }),
+        v.transform((all) => fill(all)),
+      ),
+      {},
+    ],
+    ['a preprocess of Zod Mini', mini.pipe(mini.transform(fill), mini.object({ token: mini.string() })), {}],
+    ['a preprocess of Valibot', v.pipe(v.any(), v.transform(fill), v.object({ token: v.string() })), {}],
+    [
+      'a loose object of Valibot',
+      v.pipe(
+        v.looseObject({}),
+        v.transform((all) => fill(all)),
+        v.object({ token: v.string() }),
+      ),
+      {},
+    ],
+    [
+      'a preprocess of Effect',
+      Schema.toStandardSchemaV1(Schema.Any.pipe(Schema.decodeTo(Schema.Struct({ token: Schema.String }), effectFill))),
+      {},
+    ],
+    ['a recursive schema of Zod Mini', miniTree, [[{ kind: 'a' }]]],
+    ['a recursive schema of Valibot', valibotTree, [[{ kind: 'a' }]]],
+    ['a recursive schema of Effect', Schema.toStandardSchemaV1(effectTree), [[{ kind: 'a' }]]],
+    [
+      'a fallback in another branch',
+      z.union([filling, other.extend({ token: z.string().catch('none') })]),
+      { kind: 'a' },
+    ],
     ['a default of `null`', holder(z.string().nullable().default(null)), {}],
     ['an empty default', holder(z.string().default('')), {}],
     ['a fallback for invalid values', holder(z.string().optional().catch('none')), {}],
@@ -57,6 +120,14 @@ describe('a secret that a transform fills in', () => {
     ['a recursive schema around it', tree, { inner: { inner: { leaf: {} } } }],
   ])('is not stored, with %s', async (_, schema, given) => {
     expect(await storedOrRefused(schema, given)).toEqual(given)
+  })
+
+  it("is told from a default behind Effect's renaming", async () => {
+    const renaming = Schema.Struct({ orderId: Schema.String, card: effectOther }).pipe(
+      Schema.encodeKeys({ orderId: 'order_id' }),
+    )
+    const stored = await storedOrRefused(Schema.toStandardSchemaV1(renaming), { order_id: 'o', card: { kind: 'b' } })
+    expect(stored).toEqual({ order_id: 'o', card: { kind: 'b', token: 'none' } })
   })
 
   it('is told from the values of an async default', async () => {
@@ -88,6 +159,8 @@ describe('an invalid value with a declared fallback', () => {
       kiosk,
     ],
     ['a named definition', z.object({ channel: channel.meta({ id: 'channel' }).optional() }), kiosk],
+    ['no value', order, {}],
+    ['no value in Valibot', valibotOrder, { kind: 'a' }],
     ['`null` for a list', z.object({ tags: z.array(z.string()).catch([]) }), { tags: null }],
     ['a list with an invalid item', z.object({ tags: z.array(z.enum(['a'])).catch([]) }), { tags: ['a', 'new'] }],
     ['an object', z.object({ size: z.object({ n: z.number() }).catch({ n: 0 }) }), { size: { n: 'large' } }],
@@ -102,6 +175,7 @@ describe('an invalid value with a declared fallback', () => {
     ['one branch of a union', z.union([z.object({ kind: z.literal('b') }), tagged]), { kind: 'a', ...kiosk }],
     ['a union with a branch for all else', z.union([tagged, z.object({ kind: z.string() })]), { kind: 'a', ...kiosk }],
     ['Valibot', v.variant('kind', [v.object({ kind: v.literal('b') }), valibotOrder]), { kind: 'a', ...kiosk }],
+    ['Zod Mini', mini.object({ channel: mini.catch(mini.enum(['web']), 'web') }), kiosk],
     ['a list of Valibot', v.object({ tags: v.optional(v.fallback(v.array(v.string()), [])) }), { tags: null }],
   ])('is stored as given, without an extra property, for %s', async (_, schema, given) => {
     expect(await storedOrRefused(schema, given)).toEqual(given)
