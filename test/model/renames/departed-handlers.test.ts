@@ -207,3 +207,18 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     })
   })
 })
+
+it.each([
+  ['drops a pending row that the last handler of its type has finished', {}, 0],
+  ['keeps such a row if a repair has returned it', { returned: { SS: ['c/gone'] } }, 1],
+])('a worker %s', async (_, marks, deadLetters) => {
+  const site = openDeployments({ runner: 'worker', workers: 1, first: ['old'] })
+  const { key } = site.write()
+  const pending = site.outbox.get(key.pk, key.sk)
+  await site.pass(15_000)
+  site.deploy(['other::u'])
+  await site.pass(15_000)
+  site.outbox.put({ ...pending, ...marks })
+  await site.pass(12 * MINUTE)
+  expect([site.runs, (await site.deadLetters()).length]).toEqual([['old k1'], deadLetters])
+})

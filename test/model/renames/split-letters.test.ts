@@ -214,6 +214,8 @@ describe('in a consumer', () => {
     const { shop, ids } = await split({ keys: ['1'] })
     const request = { ...WHY, handler: 'c/mail', onEstimate: () => true }
     await stopListed(shop.direct, { ids }, request, createResumption(), 'unfinished')
+    // The advice to discard it under the former name must wait until then.
+    expect(await redrive(shop.direct, MOVE)).toMatchObject({ kept: 1, warnings: [expect.stringContaining('lacks')] })
     await move(shop)
     expect(shop.done).toEqual(['sms 1'])
     expect(await redrive(shop.direct, MOVE)).toMatchObject({
@@ -245,17 +247,34 @@ describe('in a consumer', () => {
       expect(idsToReplay(await redrive(shop.direct, { ...MOVE, force: true }))).toEqual([])
     })
 
-    it('stay even with `force` if the outbox table cannot be read', async () => {
-      const { shop } = await split({ days: 22 })
-      shop.operator.always(asks('GetItem', shop.direct.outboxTable), refused('AccessDeniedException'))
-      const kept = await redrive(shop.system, { ...MOVE, force: true }).catch(() => ({ done: 0 }))
-      expect(kept.done).toBe(0)
-    })
-
     it('move without a flag after a plain rename', async () => {
       const { shop } = await split({ days: 22, into: ['mail'] })
       expect(await redrive(shop.direct, MOVE)).toMatchObject({ done: 8, kept: 0 })
     })
+  })
+
+  it('`force` needs the ids if it is unknown whether the outbox table has the events', async () => {
+    const { shop, ids } = await split()
+    const { outboxTable: _, ...system } = shop.direct
+    const kept = await redrive(system, { ...MOVE, force: true })
+    expect(kept).toMatchObject({ done: 0, kept: 8 })
+    expect(idsToReplay(kept)).toHaveLength(8)
+    expect(await redrive(system, { ...MOVE, select: { ...MOVE.select, ids }, force: true })).toMatchObject({ done: 8 })
+  })
+
+  it('a denied read of the outbox table ends a forced move before it moves anything', async () => {
+    const { shop } = await split()
+    shop.operator.always(asks('GetItem', `"${shop.direct.outboxTable}"`), refused('AccessDeniedException'))
+    await expect(redrive(shop.system, { ...MOVE, force: true })).rejects.toThrow('Missing permission: dynamodb:GetItem')
+    await shop.run(MINUTE)
+    expect(shop.done).toEqual([])
+  })
+
+  it('a held group stays as a whole while the other part lacks one of its events', async () => {
+    const { shop, ids } = await split({ keys: ['1', '2'], group: 'g' })
+    await replay(shop.direct, { ...ANN, events: [{ id: ids[0] }], handlers: ['c/sms'], missing: true })
+    await shop.run(MINUTE)
+    expect(await redrive(shop.direct, MOVE)).toMatchObject({ done: 0, kept: 2 })
   })
 
   it('dead letters that are 20 days old reach both parts', async () => {
