@@ -68,9 +68,16 @@ describe('consumer versions in the ledger', () => {
     world.deploy({ handlers: [handler('charge')] })
     await world.deliver({})
     const id = await world.lose({})
+    world.skip(30 * MINUTE)
+    const system = {
+      ...world.system,
+      consumers: world.system.consumers.map((one) => ({ ...one, handlers: ['shop/pay'] })),
+    }
+    expect((await world.check({ afterSeconds: 60 }, system)).events).toEqual([lost(id, 'shop/pay')])
+
+    // After two hours, it counts as a rollback, so the newer handler is awaited too.
     world.skip(LATER)
-    const consumers = world.system.consumers.map((one) => ({ ...one, handlers: ['shop/pay'] }))
-    expect((await world.check({}, { ...world.system, consumers })).events).toEqual([lost(id, 'shop/pay')])
+    expect((await world.check({}, system)).events).toMatchObject([{ id, handlers: ['shop/charge', 'shop/pay'] }])
   })
 })
 
