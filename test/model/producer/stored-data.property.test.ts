@@ -131,7 +131,7 @@ async function refusedShare(
 // ArkType takes long to compile a schema.
 describe.each([
   ['Zod', 300],
-  ['Zod Mini', 100],
+  ['Zod Mini', 300],
   ['Valibot', 300],
   ['ArkType', 40],
   ['Effect', 300],

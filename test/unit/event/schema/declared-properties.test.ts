@@ -130,6 +130,12 @@ describe('a secret that a transform fills in', () => {
     expect(stored).toEqual({ order_id: 'o', card: { kind: 'b', token: 'none' } })
   })
 
+  it('is told from a given value that a `preprocess` renames, and that equals the default', async () => {
+    const rename = (all: unknown) => ({ depot: Object(all).site })
+    const schema = z.preprocess(rename, z.object({ depot: z.string().default('main') }))
+    expect(await storedOrRefused(schema, { site: 'main' })).toEqual({ site: 'main' })
+  })
+
   it('is told from the values of an async default', async () => {
     const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
     expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })
@@ -175,6 +181,14 @@ describe('an invalid value with a declared fallback', () => {
     ['one branch of a union', z.union([z.object({ kind: z.literal('b') }), tagged]), { kind: 'a', ...kiosk }],
     ['a union with a branch for all else', z.union([tagged, z.object({ kind: z.string() })]), { kind: 'a', ...kiosk }],
     ['Valibot', v.variant('kind', [v.object({ kind: v.literal('b') }), valibotOrder]), { kind: 'a', ...kiosk }],
+    [
+      'no value as the fallback, in a plain union',
+      z.union([
+        z.object({ kind: z.literal('b'), channel: z.string() }),
+        tagged.extend({ channel: z.enum(['web']).optional().catch(undefined) }),
+      ]),
+      { kind: 'a', ...kiosk },
+    ],
     ['Zod Mini', mini.object({ channel: mini.catch(mini.enum(['web']), 'web') }), kiosk],
     ['a list of Valibot', v.object({ tags: v.optional(v.fallback(v.array(v.string()), [])) }), { tags: null }],
   ])('is stored as given, without an extra property, for %s', async (_, schema, given) => {
