@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/members.ts'
 import type { NewEvent } from '../../event/event.ts'
+import { asChecked } from '../../event/schema/check-data.ts'
 import type { DefinedEvent, DefinitionRequest } from '../../handler/define/definitions.ts'
 import type { Outbox } from '../../outbox/create-outbox.ts'
 import type { CommitResult } from '../../transaction/commit.ts'
@@ -52,10 +53,17 @@ export async function sendEvent(dependencies: Dependencies, request: SendRequest
   const source = typed.source ?? preview.source ?? filled?.source
   if (source === undefined) throw refuse('Not sent. Type a source, such as the name of your app.')
 
-  const [stored, ...others] = new Set(defined.map(({ storedText }) => storedText))
-  const data = stored === undefined || others.length > 0 || skipSchema ? typed.data : JSON.parse(stored)
+  const stored = skipSchema ? undefined : agreedData(defined)
   const names = { source, ...omitUndefined({ group }) }
-  return { ...preview, ...(await write(dependencies.outbox, { ...typed, ...names, data })), ...names }
+  const event = { ...typed, ...names, ...(stored && asChecked(stored)) }
+  return { ...preview, ...(await write(dependencies.outbox, event)), ...names }
+}
+
+/** Schemas agree if they keep the same values, and add defaults in the same places. A generated one differs each time. */
+function agreedData(defined: readonly DefinedEvent[]): DefinedEvent['stored'] {
+  const placesIn = (text: string): unknown => JSON.parse(text, (_, value) => (typeof value === 'object' ? value : 0))
+  const results = defined.map(({ stored }) => stored && JSON.stringify([stored.keptText, placesIn(stored.storedText)]))
+  return new Set(results).size === 1 ? defined[0]?.stored : undefined
 }
 
 async function write(outbox: Outbox, event: NewEvent): Promise<CommitResult> {

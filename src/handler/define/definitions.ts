@@ -8,6 +8,7 @@ import {
   type SchemaIssue,
 } from '../../event/define-event.ts'
 import { convertData, prepareCheck } from '../../event/schema/check-data.ts'
+import type { StoredData } from '../../event/schema/stored-data.ts'
 
 /* The form of `dev` creates its events with the user's own definitions, which exist only in the consumer's process. */
 
@@ -25,8 +26,8 @@ export type DefinedEvent = {
   /** Whether the definition has a `group` function. If that has failed, `group` is missing. */
   readonly hasGroup: boolean
   readonly group?: string
-  /** The JSON that a write would store. Missing if the schema refuses the data, and `refusal` then says why. */
-  readonly storedText?: string
+  /** What a write would store. Missing if the schema refuses the data, and `refusal` then says why. */
+  readonly stored?: StoredData
   readonly refusal?: string
 }
 
@@ -69,7 +70,7 @@ async function apply(definition: Definition, data: unknown): Promise<DefinedEven
   try {
     const given = convertData(event, event.data, 'event')
     const stored = await prepareCheck(event, given, 'event')?.()
-    return { ...names, storedText: stored?.storedText ?? given.dataText }
+    return { ...names, stored: stored ?? { storedText: given.dataText, keptText: given.dataText } }
   } catch (error) {
     return { ...names, refusal: refusalOf(error) }
   }

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import * as v from 'valibot'
 import { expect, it } from 'vitest'
@@ -21,8 +22,8 @@ const Placed = defineEvent({ type, source: 'shop', group, schema: z.object({ ord
 const ORDER = { orderId: 'o-1', total: 5 }
 const nothing = (): void => {}
 
-/** Sends an event to one consumer for each handler, and returns what is stored. */
-async function send(handlers: readonly Handler[], request: Partial<SendRequest>): Promise<unknown> {
+/** Opens the form, with one consumer for each handler. */
+async function openForm(handlers: readonly Handler[]) {
   const { client } = createFakeDynamo()
   await createTables({ client, outboxTable: 'outbox' })
   const consumers = handlers.map(
@@ -35,11 +36,20 @@ async function send(handlers: readonly Handler[], request: Partial<SendRequest>)
 
   const outbox = createOutbox({ client, tableName: 'outbox' })
   const filled = { source: 'app', group: 'last' }
-  await sendEvent({ outbox, consumers, clock: systemClock }, { type, data: ORDER, filled, ...request })
-  return readLastEvent(
-    checkSystem('test', { dynamo: client, sqs: new SQSClient(), consumers: [], outboxTable: 'outbox' }),
-    type,
-  )
+  const system = checkSystem('test', { dynamo: client, sqs: new SQSClient(), consumers: [], outboxTable: 'outbox' })
+  return {
+    outbox,
+    submit: (request: Partial<SendRequest>) =>
+      sendEvent({ outbox, consumers, clock: systemClock }, { type, data: ORDER, filled, ...request }),
+    stored: () => readLastEvent(system, type),
+  }
+}
+
+/** Sends an event, and returns what is stored. */
+async function send(handlers: readonly Handler[], request: Partial<SendRequest>): Promise<unknown> {
+  const form = await openForm(handlers)
+  await form.submit(request)
+  return form.stored()
 }
 
 it('the form sends the values that it has filled in if no handler has a definition', async () => {
@@ -86,4 +96,29 @@ it('an event gets no group of another event if its definition gives none', async
   const handlers = [on(defineEvent<typeof ORDER>({ type, group }), 'ship', nothing)]
   await expect(send(handlers, { data: null })).rejects.toThrow('gives no group')
   expect(await send(handlers, { data: null, group: 'mine' })).toMatchObject({ group: 'mine' })
+})
+
+it.for([1, 2])('the form and the app repeat one event, if %i handlers have a schema with defaults', async (count) => {
+  const schema = z.object({
+    orderId,
+    currency: z.string().default('EUR'),
+    token: z.string().default(() => randomUUID()),
+  })
+  const Priced = defineEvent({ type, source: 'shop', group, schema })
+  const form = await openForm(['ship', 'mail'].slice(0, count).map((name) => on(Priced, name, nothing)))
+  const data = { orderId: 'o-1', password: 'secret' }
+  const byForm = async (key: string) => (await form.submit({ key, data })).events[0]?.inserted
+  const byApp = async (key: string) =>
+    (await form.outbox.transact({ events: [Priced.create({ key, data })] })).events[0]?.inserted
+
+  expect([await byForm('a'), await byForm('a'), await byApp('a')]).toEqual([true, false, false])
+  expect((await form.stored()).data).toEqual({ orderId: 'o-1', currency: 'EUR', token: expect.any(String) })
+  expect([await byApp('b'), await byForm('b')]).toEqual([true, false])
+  await expect(form.submit({ key: 'b', data: { ...data, currency: 'USD' } })).rejects.toThrow('this key exists')
+})
+
+it("the form adds no default that another consumer's schema lacks", async () => {
+  const priced = on({ type, schema: z.object({ orderId, currency: z.string().default('EUR') }) }, 'ship', nothing)
+  const strict = on({ type, schema: z.strictObject({ orderId }) }, 'count', nothing)
+  expect(await send([priced, strict], { data: { orderId: 'o-1' } })).toHaveProperty('data', { orderId: 'o-1' })
 })
