@@ -195,8 +195,10 @@ function HandlerRow({
 }: { readonly handler: MapHandler } & Pick<SystemMap, 'links'>) {
   const { status } = useContext(StatusContext)
   const open = status?.handlers.find((one) => one.name === name)
-  const hasOwnPause = status?.pauses.some((pause) => pause.name === name)
-  const events = status?.paused?.byPause[name]
+  // A former name is not on the map, so its pause is resumed here. That of a consumer has its own button.
+  const pause =
+    status?.pauses.find((one) => one.name === name) ?? status?.pauses.find(({ heirs }) => heirs?.includes(name))
+  const events = pause && status?.paused?.byPause[pause.name]
   const from = links
     .filter((link) => link.to === name && link.from !== '')
     .map((link) => link.from)
@@ -224,8 +226,8 @@ function HandlerRow({
           ))}
         {unrouted && <StateLabel name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
         {events !== undefined && events.count > 0 && <StateLabel name="waiting" text={pausedText(events)} />}
-        {status && (hasOwnPause || !isPaused(name, status)) && (
-          <PauseButton name={name} action={hasOwnPause ? 'resume' : 'pause'} />
+        {status && (pause || !isPaused(name, status)) && (
+          <PauseButton name={pause?.name ?? name} action={pause ? 'resume' : 'pause'} />
         )}
       </div>
       <small>
