@@ -7,7 +7,7 @@ import { waitFor } from '../../../src/testing/wait.ts'
 const CONSUMER = JSON.stringify(join(import.meta.dirname, '../../../src/consumer/index.ts'))
 
 /** Starts `dev` in the folder `app`, on a consumer that runs `code` when it loads. */
-async function startWith(code: string) {
+async function startWith(code: string, handler = '() => {}') {
   const root = realpathSync(mkdtempSync(join(inject('testFiles'), 'reload-')))
   const app = join(root, 'app')
   mkdirSync(app)
@@ -20,7 +20,7 @@ async function startWith(code: string) {
     import '../rules.mjs'
     ${code}
     console.log('loaded')
-    export const handler = createConsumer({ name: 'desk', handlers: [on('t', 'h', () => {})] })`,
+    export const handler = createConsumer({ name: 'desk', handlers: [on('t', 'h', ${handler})] })`,
   )
 
   const cwd = vi.spyOn(process, 'cwd').mockReturnValue(app)
@@ -44,7 +44,14 @@ async function startWith(code: string) {
 
   const reloads = () => printed.match(/^dev: the code has changed.*/gm) ?? []
   const reload = (n: number) => waitFor(() => reloads()[n], { describe: () => printed })
-  return { write, reloads, reload }
+  const send = async (event: object): Promise<void> => {
+    const { origin, hash } = new URL(dev.url())
+    const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+    const body = JSON.stringify({ source: 'desk', type: 't', data: {}, ...event })
+    await fetch(`${origin}/api/send`, { method: 'POST', headers, body })
+  }
+  const says = (text: string) => waitFor(() => printed.includes(text), { describe: () => printed })
+  return { write, reloads, reload, send, says, printed: () => printed }
 }
 
 const lineFor = (files: string) => `dev: the code has changed in ${files}. New attempts run the new code.`
@@ -71,4 +78,23 @@ it('a reload names only the files that have changed since the last one, also out
   const counted = (line: string) => named(line) + Number(/and (\d) more/.exec(line)?.[1] ?? 0)
   await waitFor(() => later().reduce((sum, line) => sum + counted(line), 0) >= 5)
   expect(Math.max(...later().map(named))).toBeLessThanOrEqual(3)
+})
+
+it('saves that end a healthy run use no attempt, and its group stays in order', async () => {
+  const handler = `async ({ key }, { idempotencyKey }) => {
+    console.log(key + ' begins in version ' + version + ' as ' + idempotencyKey)
+    if (version < 3) await new Promise((done) => setTimeout(done, 30_000))
+    console.log(key + ' ends')
+  }, { maxAttempts: 1 }`
+  const dev = await startWith(`import * as rules from '../rules.mjs'\nconst { version = 0 } = rules`, handler)
+  for (const key of ['first', 'second']) await dev.send({ key, group: 'g' })
+
+  for (const version of [0, 1, 2]) {
+    await dev.says(`first begins in version ${version}`)
+    dev.write('../rules.mjs', `export const version = ${version + 1}`)
+  }
+  await dev.says('second ends')
+  expect(dev.printed().match(/^\w+ ends$/gm)).toEqual(['first ends', 'second ends'])
+  expect(new Set(dev.printed().match(/(?<=^first begins .* as ).*/gm)).size).toBe(1)
+  expect(dev.printed()).not.toMatch(/crash|dead/)
 })
