@@ -23,7 +23,10 @@ export function declarationOf(schema: StandardSchema, place: Place): 'default' |
   const isBypassed = (one: Description): boolean => !hasDefault(one) && hasSideWithout(input, one, hasDefault)
   const without = declarations.filter((branch) => !branch.some(hasDefault) || branch.some(isBypassed))
   if (without.length === 0) return 'default'
-  return without.every((branch) => branch.some(({ hidesDefault }) => hidesDefault)) ? 'unknown' : 'no-default'
+
+  // Behind a `preprocess`, no branch is ruled out, and a hidden default cannot be recognized by its value.
+  const hiding = without.filter((branch) => branch.some(({ hidesDefault }) => hidesDefault))
+  return hiding.length >= (isBehindPreprocess(input, place) ? 1 : without.length) ? 'unknown' : 'no-default'
 }
 
 function hasDefault(description: Description): boolean {

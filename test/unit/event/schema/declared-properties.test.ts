@@ -136,6 +136,13 @@ describe('a secret that a transform fills in', () => {
     expect(await storedOrRefused(schema, { site: 'main' })).toEqual({ site: 'main' })
   })
 
+  it("is told from a branch's default behind a copy, with Effect", async () => {
+    const union = Schema.Union([effectOther, Schema.Struct({ kind: Schema.Literal('a') })])
+    const copy = { ...Object(effectFill), decode: SchemaGetter.transform((all) => structuredClone(all)) }
+    const schema = Schema.toStandardSchemaV1(Schema.Any.pipe(Schema.decodeTo(union, copy as never)))
+    expect(await storedOrRefused(schema, { kind: 'b', pin: 'SECRET' })).toEqual({ kind: 'b', token: 'none' })
+  })
+
   it('is told from the values of an async default', async () => {
     const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
     expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })
