@@ -1,5 +1,7 @@
 /* The edits that also extend IAM policies. */
+
 import { isDeepStrictEqual } from 'node:util'
+import { checkOptions } from '../base/options.ts'
 import type { Template } from './cloudformation.ts'
 import {
   generatedFunctions,
@@ -83,6 +85,7 @@ export function vpc(
   const lists = { SubnetIds: network?.subnetIds, SecurityGroupIds: network?.securityGroupIds }
   if (!Object.values(lists).every((ids) => isReference(ids) || (Array.isArray(ids) && ids[0])))
     throw new Error('vpc needs { subnetIds, securityGroupIds }, each with a list of ids')
+  checkOptions('vpc', network, { subnetIds: true, securityGroupIds: true })
 
   for (const { id, fn, policyId } of generatedFunctions(template)) {
     fn.Properties['VpcConfig'] = structuredClone(lists)

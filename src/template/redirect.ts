@@ -1,5 +1,7 @@
 /* The edits that point the template's references at a resource outside the stack. */
+
 import { isObject } from '../base/members.ts'
+import { checkOptions } from '../base/options.ts'
 import type { Template } from './cloudformation.ts'
 import { mayBeArn, propertiesOfOne, TABLE } from './resources.ts'
 
@@ -48,7 +50,7 @@ export function restore(
 
   const [tableArn, name] = TABLE_ARN.exec(restored?.tableArn) ?? []
   if (name === undefined) throw new Error('restore needs { tableArn }, with the ARN of the restored table')
-  const { streamArn } = restored
+  const { streamArn } = checkOptions('restore', restored, { tableArn: true, streamArn: true })
   if (propertiesOfOne(template, id)['StreamSpecification'] && !streamArn?.startsWith(`${tableArn}/stream/`))
     throw new Error(`restore needs { streamArn }, with the LatestStreamArn of ${name}`)
 

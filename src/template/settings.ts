@@ -1,5 +1,7 @@
 /* The edits that change one setting in several resources. */
+
 import { isObject } from '../base/members.ts'
+import { checkOptions } from '../base/options.ts'
 import type { Resource, Template } from './cloudformation.ts'
 import {
   CONSUMER_FUNCTION,
@@ -40,6 +42,7 @@ export function keepRelayed(template: Template, retention: { readonly days: numb
   const cure = least > 1 ? '. For less, run template with --no-verify' : ''
   if (!Number.isInteger(days) || days < least || days > 365)
     throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365${cure}`)
+  checkOptions('keepRelayed', retention, { days: true })
 
   for (const id of [RELAY, SWEEPER])
     setVariable(id, propertiesOfOne(template, id), {

@@ -29,16 +29,21 @@ const run = () => {}
 const odd = { misspelled: 1 }
 const id = { id: 'e-1' }
 const select = { all: true }
+const template = { Resources: { Table: { Type: 'AWS::DynamoDB::GlobalTable', Properties: {} } }, Outputs: {} }
 
 /** Exports to skip, because they take data or user-chosen names rather than a fixed set of options. */
 const WITHOUT_OPTIONS = [
   'OutboxError',
+  'alarmTopic',
   'checkDeployment',
   'createFunctions',
   'createManualClock',
   'decodeBody',
+  'encryptionKey',
   'isOutboxError',
   'permanentError',
+  'reservedConcurrency',
+  'throwawayStage',
   'validateData',
 ]
 
@@ -129,6 +134,9 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     [stack, { attributes: { a: { field: 'id', ...odd } } }],
   ],
   EventBridgeDestination: [[stack, odd]],
+  keepRelayed: [[template, { days: 5, ...odd }]],
+  restore: [[template, 'Table', { tableArn: 'arn:aws:dynamodb:eu-west-1:123456789012:table/restored', ...odd }]],
+  vpc: [[template, { subnetIds: ['subnet-1'], securityGroupIds: ['sg-1'], ...odd }]],
 }
 
 const commit = async (options: never) => {
