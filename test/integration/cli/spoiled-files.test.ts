@@ -63,7 +63,7 @@ describe.each(Object.keys(FORMS) as Form[])('a file with %s', (form) => {
   it('is compared as the previous template, or gets a warning with the cause', () => {
     const path = save('template.json', saved('{ "Resources": { "Jobs": { "Type": "AWS::SQS::Queue" } } }'))
     const { losses, warnings } = compareWithPrevious(path, { Resources: {}, Parameters: {}, Outputs: {} } as never, [])
-    if (causeInJson === undefined) expect(losses).toEqual([expect.stringContaining('lacks Jobs')])
+    if (causeInJson === undefined) expect(losses).toMatchObject([{ name: 'Jobs' }])
     else expect(warnings).toEqual([expect.stringContaining(`template.json ${causeInJson}`)])
   })
 
