@@ -20,7 +20,7 @@ const WAITING = /^retrying: shop\/h has 1 waiting event/
 const BEHIND = /^retrying: an event for the workers of shop has waited 5 min.* for an earlier event of its group/
 
 describe.each([
-  ['a pause', 'pause', [/^paused: /, WAITING]],
+  ['a pause', 'pause', [/^paused: /]],
   ['`retryLater`', retryLater(), [WAITING]],
 ] as const)('if a group waits for %s, `status`', (_, reason, texts) => {
   it('reports only that', async () => {
