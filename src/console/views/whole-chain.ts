@@ -51,7 +51,7 @@ type NodesByType = ReadonlyMap<string, readonly EventNode[]>
 
 const typeOnLevel = ({ depth, names }: EventNode): string => `${depth} ${names?.type}`
 
-/** Whether some type is not rare. A chain that is only long is no fan-out. */
+/** Whether some type is not rare. A chain that is only long is not a fan-out. */
 export function isWide(events: readonly Pick<ChainEvent, 'depth' | 'type'>[]): boolean {
   return Map.groupBy(events, ({ depth, type }) => `${depth} ${type}`)
     .values()
