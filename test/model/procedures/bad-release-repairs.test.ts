@@ -65,7 +65,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
         return { shop: { handlers: [charge] }, books: { handlers: [add] } }
       }
       const { shop, confirm, transact, search, pause, resume } = openIncident(seed, consumersFor('order.paid'))
-      const page = await shop.read('operate/repair-wrong-data.md#5-bring-back-the-events-that-you-have-set-aside')
+      const page = await shop.read('operate/repair-wrong-data.md#if-a-later-event-needs-the-correction')
       shop.enlargeTables()
       const inGroup = (type: string, data: Amount): NewEvent => ({ source: 'shop', group: 'ann', type, data })
       await transact([inGroup('order.paid', { order: 'early', cents: 5 })])
@@ -404,7 +404,7 @@ describe.each(FEW_SEEDS)('seed %i', (seed) => {
     it('the replay of a refunded fee has the idempotency key of its first charge', async () => {
       const { shop, confirm, idempotencyKeys, fireTimer, id } = await runEarly({ key: 'fee/a' }, [])
       await fireTimer()
-      const page = await shop.read(`${PAGE}#6-resume-and-replay`)
+      const page = await shop.read(`${PAGE}#replay-the-follow-up-events`)
       page.says('Its calls keep their idempotency key')
 
       await confirm(`replay ${id} --handler shop/charge --force --with-events`)

@@ -127,7 +127,7 @@ describe.each(['a-handler-did-nothing', 'a-handler-wrote-wrong-items'])('a paid 
 })
 
 describe('the discarded mail of a timer that fired too early, which has a key and a group,', () => {
-  const SECTION = 'operate/repair-timers.md#5-check-the-follow-up-events'
+  const SECTION = 'operate/repair-timers.md#check-the-follow-up-events'
 
   /** Repairs the timer, and waits until the new one has fired. It is due `days` after the old one was set. */
   async function repairTimer(days: number, newKey: string) {
@@ -160,7 +160,7 @@ describe('the discarded mail of a timer that fired too early, which has a key an
     await shop.pass(10 * MINUTE, 0)
 
     const replay = async () => {
-      const printed = await quoted('operate/repair-timers.md#6-resume-and-replay', 'replay <id> ')
+      const printed = await quoted('operate/repair-timers.md#replay-the-follow-up-events', 'replay <id> ')
       const typed = await shop.type(`${printed.replace('<id>', mail.id).replace('mail/', 'shop/')} --yes`, 'any')
       await shop.pass(10 * MINUTE, 0)
       return typed

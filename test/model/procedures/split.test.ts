@@ -28,7 +28,7 @@ async function send(site: Site, line: string): Promise<Typed> {
   return site.shop.type(`${line} ${late} --yes`, 'any')
 }
 
-/** Step 4. */
+/** Step 2 of "Dead letters after a split". */
 async function move(site: Site): Promise<void> {
   const page = await readSplit(site)
   let moved = await page.confirm('redrive --handler shop/notify --as', 'any')
@@ -46,7 +46,7 @@ async function move(site: Site): Promise<void> {
   if (id !== undefined) await site.type(`discard ${id} --handler @notify --reason split --yes`)
 }
 
-/** Steps 2 to 6, after the deployment. `done` has the parts whose call for the event `a` has succeeded. */
+/** The steps after the deployment, if dead letters are left. `done` has the parts whose call for the event `a` has succeeded. */
 async function finishSplit(site: Site, done: readonly string[] = []): Promise<void> {
   const page = await readSplit(site)
   page.says('wait until each retry of `notify` has come due')
@@ -80,20 +80,24 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     await site.write('c')
   }
 
-  it('a split needs no flag if its dead letters were redriven first', async () => {
+  it('a split needs only its four steps if its dead letters were redriven first', async () => {
     const site = await openFailed('refused')
     site.shop.fix()
-    await (await readSplit(site)).confirm('redrive --handler shop/notify')
+    const page = await readSplit(site)
+    await page.confirm('redrive --handler shop/notify')
     await site.settle()
     await deployParts(site)
-    await finishSplit(site)
+    await site.settle()
+    await page.next('dead-letters')
+    await page.next('discard')
+    await site.expectCalm()
     expect(site.effects().sort()).toEqual(ALL)
   })
 
   it('each part runs a held group in order if the producers are stopped', async () => {
     const site = await openFailed('refused')
     const page = await readSplit(site)
-    page.says('stop the producers until step 6')
+    page.says('stop the producers until the split is done')
     await site.deploy(PARTS)
     site.shop.fix()
     await finishSplit(site)
@@ -202,7 +206,7 @@ describe('a held group of a consumer gets a new event after a split', () => {
   it('or until they are discarded for the other part', async () => {
     const { site } = await splitHeld()
     const page = await readSplit(site)
-    page.says('discard the event for that part as in step 3')
+    page.says('discard the event for that part as in step 1')
     const ids = site.shop.written.slice(0, 2).map(({ id }) => id)
     await site.type(`discard ${ids.join(' ')} --handler @send-sms --unfinished --scan --reason "by hand" --yes`)
     await site.type(MOVE)
