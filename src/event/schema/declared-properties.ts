@@ -83,6 +83,8 @@ export const isPreprocessed = (schema: StandardSchema, place: Place): boolean =>
  * strip the same property. So each branch that the data can take must agree, unless `output` has the fallback there.
  */
 export function hasFallback(schema: StandardSchema, place: Place, output: unknown): boolean {
+  if (!withFallbacks.getOrInsertComputed(schema, declaresFallback)) return false
+
   const at = (one: Place): Branch[] => declarationsAt(describe(schema).input, one)
   const isCaught = (one: Place): boolean => at(one).every((branch) => branch.some(({ getFallback }) => getFallback))
   const declarations = at(place)
@@ -93,6 +95,11 @@ export function hasFallback(schema: StandardSchema, place: Place, output: unknow
   const fallbacks = declarations.flat().flatMap(({ getFallback }) => resultOf(getFallback))
   return fallbacks.some((value) => isSameJson(value, result))
 }
+
+/** Most schemas have no fallback, and then no write needs to look up the branch of each changed value. */
+const withFallbacks = new WeakMap<StandardSchema, boolean>()
+const declaresFallback = (schema: StandardSchema): boolean => descriptionsIn(schema).some((one) => one.getFallback)
+const descriptionsIn = (schema: StandardSchema): Description[] => valuesIn(describe(schema).input).filter(isObject)
 
 /** Whether Zod declares a property as `unknown` or `any`, without a fallback or a transform of its own. */
 export function isUnchecked(schema: StandardSchema, place: Place): boolean {
@@ -116,7 +123,7 @@ export function surelyUndeclared(schema: StandardSchema, places: Place[]): Place
 
 /** Returns the names of all properties that a schema declares, at any depth. */
 export function declaredNames(schema: StandardSchema): Set<string> {
-  const descriptions: Description[] = valuesIn(describe(schema).input).filter(isObject)
+  const descriptions = descriptionsIn(schema)
   return new Set(descriptions.flatMap(({ properties }) => (isObject(properties) ? Object.keys(properties) : [])))
 }
 
