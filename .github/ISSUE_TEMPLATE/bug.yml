@@ -30,7 +30,7 @@ body:
     attributes:
       label: Versions
       description: Of dynamodb-outbox and Node.js, and of aws-cdk-lib if you use the constructs
-      placeholder: dynamodb-outbox 0.18.0, Node.js 26.15.1, aws-cdk-lib 2.280.0
+      placeholder: dynamodb-outbox 0.20.0, Node.js 26.15.1, aws-cdk-lib 2.280.0
     validations:
       required: true
   - type: textarea
