@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
+import { discard, forget, listDeadLetters, pause, type ReplayOptions, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
@@ -75,7 +75,8 @@ it('`replay` refuses to replay a group that is blocked by a dead letter', async 
   const shop = openWiredShop(HOLD)
   shop.failOnly('pay 2')
   await shop.order([1, 2], 'g')
-  const again = (more: object) => replay(shop.system, { ...ANN, source: 'shop', handlers: ['c/pay'], ...more })
+  const again = (more: Partial<ReplayOptions>) =>
+    replay(shop.system, { ...ANN, source: 'shop', handlers: ['c/pay'], ...more })
   await expect(again({ group: 'g' })).rejects.toThrow('c/pay holds group g')
   await expect(again({ onEstimate: () => true })).rejects.toThrow('c/pay holds group g')
   expect(await again({ group: 'other' })).toMatchObject({ whole: true })
