@@ -68,6 +68,7 @@ export function describeReplay(
     ],
     warnings: [
       ...hints,
+      dryRun && repeated && !request.withEvents && RESULT_UNKNOWN,
       isNamed &&
         dryRun &&
         repeated &&
@@ -79,6 +80,9 @@ export function describeReplay(
     next: !isRefused && (plan === undefined ? nextStep(summary, request) : afterPlan(request)),
   })
 }
+
+const RESULT_UNKNOWN =
+  'The counts are from before the replay. A dry run cannot know what a handler will commit: if a follow-up event or cancel is new, a handled event can become a dead letter.'
 
 function describePlan(estimate: ScanEstimate, { missing, perSecond = PER_SECOND.default }: ReplayOptions): Block {
   const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
