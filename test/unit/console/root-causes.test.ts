@@ -47,7 +47,7 @@ function causesOf(
   return findRootCauses(
     {
       ...facts,
-      parked: facts.handlers.map(({ name, parked }) => ({ handlers: [name], events: parked })),
+      forConsole: { parked: facts.handlers.map(({ name, parked }) => ({ handlers: [name], events: parked })) },
       concerns: [...judgeStatus(facts, backlogs, { outboxTable: 'outbox' }).concerns, ...more],
     },
     consumers,
