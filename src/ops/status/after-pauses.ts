@@ -20,7 +20,7 @@ import type { OpenEvent } from './open-events.ts'
  */
 
 /** An event that a pause has sent back. It is tried again by `returnsBy`. Times are in epoch milliseconds. */
-export type SentBack = { readonly pauseEnd: number; readonly returnsBy: number }
+type SentBack = { readonly pauseEnd: number; readonly returnsBy: number }
 
 /** An event that is past the time of its next run. */
 type Missed = { readonly event: OpenEvent; readonly due: number }

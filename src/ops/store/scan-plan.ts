@@ -20,7 +20,7 @@ export type TableFacts = TableLoad & {
   readonly created?: number | undefined
 }
 
-export type ScanPlan = {
+type ScanPlan = {
   readonly segments: number
   /** How many of them may be read at once. */
   readonly openSegments: number
