@@ -1,8 +1,11 @@
 import { expect, it } from 'vitest'
+import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import type { Manifest } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
 import { classifyDelivery } from '../../../../src/ops/wiring/classify-delivery.ts'
+import { classifyUnfinished } from '../../../../src/ops/wiring/classify-unfinished.ts'
 import { subscribersSince } from '../../../../src/ops/wiring/owed-handlers.ts'
 import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
+import { DAY, HOUR } from '../../../support/durations.ts'
 
 const NOW = 1_800_000_000_000
 
@@ -73,4 +76,20 @@ it.each([
   const consumer = { manifests, lastRun: manifests[0], nextVersion: manifests[0], names: ['c'], pauseEnds: [] }
   const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
   expect(classifyDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
+})
+
+it.each([
+  ['waits if the new name has inherited the pause', { heirs: ['c/new'] }, { status: 'waiting', blocks: true }],
+  ['is unaccounted if no deployed handler waits for the pause', {}, { status: 'unaccounted', blocks: false }],
+])('the overdue retry of a paused handler that is no longer deployed %s', (_, pause, verdict) => {
+  const version = (name: string, firstSeen: number, lastSeen: number): Manifest => {
+    const handlers = [{ name, types: ['t'] }]
+    return { name: 'c', handlers, ignore: [], version: name, keepSeconds: 60, firstSeen, lastSeen }
+  }
+  const pausedAt = NOW - 2 * DAY
+  const manifests = [version('new', NOW - DAY, NOW), version('old', 0, pausedAt)]
+  const pauseEnds = [{ name: 'c/old', end: NEVER_DUE, spans: [[pausedAt, NEVER_DUE] as const], ...pause }]
+  const consumer = { manifests, lastRun: manifests[0], nextVersion: manifests[0], names: ['c'], pauseEnds }
+  const row = { status: 'failed', version: 'old', round: 0, due: pausedAt, changed: pausedAt } as never
+  expect(classifyUnfinished([{ name: 'c/old', row }], consumer, { now: NOW, afterMs: HOUR })).toMatchObject(verdict)
 })
