@@ -17,6 +17,7 @@ import {
 } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, selectsHandler } from '../system.ts'
 import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
+import { withHeirs } from '../wiring/heirs.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { createBlockCheck } from './blocked.ts'
 import {
@@ -70,7 +71,10 @@ type Queue = Sending & {
   /** If the consumer keeps up, it has received a message this long after the message was sent or due. */
   readonly receivedWithinMs: number
   readonly retentionMs: number
-  /** The consumer's pauses that are in force, or have ended so recently that messages may still be waiting. */
+  /**
+   * The consumer's pauses that are in force, or have ended so recently that messages may still be waiting. Each heir of a
+   * pause has an entry of its own.
+   */
   readonly pauses: readonly { readonly name: string; readonly end: number }[]
   readonly checkBlock: ReturnType<typeof createBlockCheck>
 }
@@ -116,7 +120,10 @@ async function remnantsInQueue(
 
   const { retentionMs, visibilityMs } = (await readQueueTimes(system.sqs, queueUrl)) ?? LONGEST_TIMES
   const hasHandler = (name: string): boolean => findOwner(sending, { name, ledger }) === consumer
-  const pauses = (await readPauseEnds(ledger)).filter(({ name, end }) => end + AFTER_PAUSE_MS > now && hasHandler(name))
+  const recent = (await readPauseEnds(ledger)).filter(({ end }) => end + AFTER_PAUSE_MS > now)
+  const pauses = (await withHeirs(ledger, recent))
+    .flatMap(({ name, heirs = [], end }) => [name, ...heirs].map((one) => ({ name: one, end })))
+    .filter(({ name }) => hasHandler(name))
   const queue: Queue = {
     ...sending,
     consumer,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
-import { discard, pause, readStatus, redrive, resume } from '../../../src/ops/index.ts'
+import { discard, forget, pause, readStatus, redrive, resume } from '../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { RUNNERS } from '../simulator/site.ts'
 import { type Deployments, type HandlerSpec, openDeployments } from './deployments.ts'
@@ -221,4 +221,22 @@ it.each([
   site.outbox.put({ ...pending, ...marks })
   await site.pass(12 * MINUTE)
   expect([site.runs, (await site.deadLetters()).length]).toEqual([['old k1'], deadLetters])
+})
+
+it('`forget` reports a message that stays in the queue, because a new name waits for the pause of its former name', async () => {
+  const site = openDeployments({ runner: 'consumer', first: ['other', 'old'] })
+  site.failing.add('other k1')
+  const { id } = site.write()
+  await site.pass(MINUTE / 2)
+  await site.operate((system) => pause(system, { ...BY, name: 'c/old' }))
+  site.failing.clear()
+  site.deploy(['other', 'new'])
+  await site.pass(5 * MINUTE)
+  expect(site.runs).toEqual(['other k1', 'old k1', 'other k1'])
+
+  const remains = async () => (await site.operate((system) => forget(system, { id }, BY))).remains
+  expect(await remains()).toMatchObject([{ where: 'queue' }])
+  await site.operate((system) => resume(system, { name: 'c/old' }))
+  await site.pass(10 * MINUTE)
+  expect(await remains()).toBeUndefined()
 })
