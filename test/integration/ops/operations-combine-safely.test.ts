@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { discard, forget, listDeadLetters, pause, type ReplayOptions, redrive, replay, resume } from '../../../src/ops/index.ts'
+import {
+  discard,
+  forget,
+  listDeadLetters,
+  pause,
+  type ReplayOptions,
+  redrive,
+  replay,
+  resume,
+} from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'

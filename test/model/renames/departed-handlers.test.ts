@@ -224,7 +224,7 @@ it.each([
 })
 
 it('`forget` reports a message that stays in the queue, because a new name waits for the pause of its former name', async () => {
-  const site = openDeployments({ runner: 'consumer', first: ['other', 'old'] })
+  const site = openDeployments({ runner: 'Lambda consumer', first: ['other', 'old'] })
   site.failing.add('other k1')
   const { id } = site.write()
   await site.pass(MINUTE / 2)
