@@ -23,7 +23,6 @@ const REFERENCED: readonly string[] = [
   'docs/guides/changes.md#split-a-handler',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
-  'docs/guides/recipes.md#one-service-for-an-api-and-a-handler',
   'docs/guides/timers.md#timers-and-groups',
   'docs/guides/without-cdk.md#customize-the-template',
   'docs/guides/workers.md#write-your-own-polling-loop',

@@ -1,15 +1,18 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
-import { describe, expect, it } from 'vitest'
-import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
+import { describe, expect, it, vi } from 'vitest'
+import { createConsumer, createLedger, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { discard, listDeadLetters, redrive, replay } from '../../../src/ops/index.ts'
 import { nativeClient } from '../../../src/transaction/dynamo-session.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
-import { asks, createWire } from '../../support/faults/wire.ts'
+import { asks, createWire, unanswered } from '../../support/faults/wire.ts'
 import { ANN, WHY } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-import { openPage } from './open-page.ts'
+import { openPage, writePage } from './open-page.ts'
 
 it('the fan-out sample emits one event per recipient', async () => {
   const { aws, open, put } = await openPage('docs/guides/fan-out.md', { recipients: ['campaign', 'id'] })
@@ -202,4 +205,137 @@ describe('the fan-in finishes once, after the last mail', () => {
     await pass(3 * MINUTE)
     expect([finished(), await dead()]).toEqual([[0], []])
   })
+})
+
+describe('the backfill counts each entry once', () => {
+  const OLD_ENTRIES = 26 // two pages
+
+  async function openBackfill({ alwaysRetry = false } = {}) {
+    const tables = { wallets: ['walletId'], entries: ['walletId', 'entryId'], turnover: ['walletId', 'id'] } as const
+    const { aws, open, put, read } = await openPage('docs/guides/fan-out.md', tables, { alwaysRetry })
+    const { reports, startBackfill } = await open('backfill.ts')
+    const { postEntry } = await import(join(await writePage('docs/guides/handle-events.md'), 'entries.ts'))
+
+    /** What the test has booked, by wallet. */
+    const expected: Record<string, number> = {}
+    let entries = 0
+    const nextEntry = () => {
+      const entry = { walletId: `w${++entries % 3}`, entryId: `e${entries}`, cents: entries }
+      expected[entry.walletId] = (expected[entry.walletId] ?? 0) + entry.cents
+      return entry
+    }
+    const addWithoutEvent = (sign = 1) => {
+      const entry = nextEntry()
+      return put('entries', { ...entry, cents: sign * entry.cents, outcome: 'booked' })
+    }
+    for (const n of upTo(OLD_ENTRIES)) await addWithoutEvent(n % 2 === 0 ? 1 : -1)
+    await postEntry({ walletId: 'w0', entryId: 'too much', cents: -1000 })
+
+    const wire = createWire()
+    const documentClient = nativeClient(wire.tap(aws.dynamo))
+    const delayed = new Set<string>()
+    const failing = new Set<'later pages'>()
+    const notified = new Set<string>()
+    await aws.deliverTo(
+      createConsumer({
+        ...reports,
+        ledger: createLedger({ documentClient }),
+        outbox: createOutbox({ documentClient }),
+        around: ({ type }, { cursor }, next) => {
+          if (cursor && failing.has('later pages')) throw permanentError('the page has failed')
+          if (delayed.has(type)) throw retryLater({ seconds: 600 })
+          return next()
+        },
+      }),
+      { name: 'mail', handlers: [on('entry.booked', 'notify', ({ id }) => void notified.add(id))] },
+    )
+
+    /** Runs `act` just before and just after each page is read, as another process would. */
+    const aroundEachPage = (act: () => Promise<unknown>): void => {
+      const outsideHandler = AsyncLocalStorage.snapshot()
+      const scan = vi.mocked(DynamoDBDocument.prototype.scan)
+      const readPage = scan.getMockImplementation() as (...given: unknown[]) => Promise<never>
+      scan.mockImplementation(async function (this: unknown, ...given: unknown[]) {
+        await outsideHandler(act)
+        const page = await readPage.apply(this, given)
+        await outsideHandler(act)
+        return page
+      })
+    }
+    return {
+      ...{ aws, wire, delayed, failing, notified, expected, startBackfill, addWithoutEvent, aroundEachPage },
+      addLive: () => postEntry(nextEntry()),
+      liveEntries: () => entries - OLD_ENTRIES,
+      pass: (ms: number) => aws.advanceTime(ms, { timeoutMs: 2 * MINUTE }),
+      dead: async () => (await listDeadLetters(aws.system())).items,
+      totals: async () => {
+        const totals = (await read('turnover')).filter(({ id }) => id === 'total')
+        return Object.fromEntries(totals.map(({ walletId, cents }) => [walletId, cents]))
+      },
+    }
+  }
+
+  it.each([
+    ['after those of the scan', 'entry.booked'],
+    ['before those of the scan', 'entry.found'],
+    ['among those of the scan, and each handler runs twice', undefined],
+  ])('if entries are booked around each page, and their events arrive %s', async (_, late) => {
+    const backfill = await openBackfill({ alwaysRetry: late === undefined })
+    const { addLive, delayed, pass, totals, expected } = backfill
+    if (late) delayed.add(late)
+    await addLive()
+    backfill.aroundEachPage(addLive)
+
+    await backfill.startBackfill()
+    await pass(MINUTE)
+    await addLive()
+    if (late) expect(await totals()).not.toEqual(expected)
+    delayed.clear()
+    await pass(20 * MINUTE)
+
+    expect([await totals(), await backfill.dead()]).toEqual([expected, []])
+    expect(backfill.liveEntries()).toBeGreaterThanOrEqual(6)
+    expect(backfill.notified.size).toBe(backfill.liveEntries())
+  })
+
+  it('if two backfills run at once, and responses to their commits are lost', async () => {
+    const { wire, addLive, startBackfill, pass, totals, expected, dead } = await openBackfill()
+    wire.once(asks('TransactWriteItems', 'entry.found', 'scan-entries'), unanswered)
+    for (const _ of upTo(3)) wire.once(asks('TransactWriteItems', '"turnover"'), unanswered)
+    await Promise.all([startBackfill(), addLive(), startBackfill()])
+    await pass(MINUTE)
+    expect([await totals(), await dead()]).toEqual([expected, []])
+  })
+
+  it('if it is started again after it has stopped halfway, and a live event was missed', async () => {
+    const { aws, failing, addWithoutEvent, startBackfill, pass, totals, expected, dead } = await openBackfill()
+    failing.add('later pages')
+    await startBackfill()
+    await pass(MINUTE)
+    expect(await dead()).toMatchObject([{ handler: 'reports/scan-entries' }])
+    expect(await totals()).not.toEqual(expected)
+    await discard(aws.system(), { select: { all: true }, ...WHY })
+    await addWithoutEvent()
+
+    failing.clear()
+    await startBackfill()
+    await pass(MINUTE)
+
+    expect([await totals(), await dead()]).toEqual([expected, []])
+  })
+})
+
+it('a copy ends with the newest version of an item, in whichever order its events arrive', async () => {
+  const { aws, open, read } = await openPage('docs/guides/fan-out.md', { balances: ['walletId'] })
+  const { copyBalance } = await open('copy-balance.ts')
+  const old = { type: 'wallet.found', state: { balance: 5 } }
+  const first = { type: 'wallet.changed', state: { balance: 6, version: 1 } }
+  const second = { type: 'wallet.found', state: { balance: 7, version: 2 } }
+  const orders = { a: [old, first, second], b: [second, first, old], c: [first, old, second, second], d: [old] }
+
+  for (const [walletId, events] of Object.entries(orders))
+    for (const { type, state } of events) await aws.runHandler(copyBalance, { type, data: { walletId, ...state } })
+
+  const copies = Object.fromEntries((await read('balances')).map(({ walletId, balance }) => [walletId, balance]))
+  expect(copies).toEqual({ a: 7, b: 7, c: 7, d: 5 })
 })

@@ -23,23 +23,6 @@ function stubProvider(status: number): readonly string[] {
   return requests
 }
 
-it('read-modify-write books five concurrent entries once each, and rejects an overdraft', async () => {
-  const { run, read } = await openRecipe('book-entry.ts', 'bookEntry', { wallets: ['walletId'], entries: ['id'] })
-  await Promise.all([1, 2, 4, 8, 16, -100].map((cents) => run({ walletId: 'w', cents })))
-  expect(await read('wallets')).toMatchObject([{ balance: 31, version: 5 }])
-  expect(await read('entries')).toHaveLength(6)
-})
-
-it('a repeated refund is credited once', async () => {
-  const { aws, run, read } = await openRecipe('credits.ts', 'creditRefund', {
-    wallets: ['walletId'],
-    credits: ['creditId'],
-  })
-  await repeat(() => run({ creditId: 'c', walletId: 'w', cents: 100 }))
-  expect(await read('wallets')).toMatchObject([{ balance: 100 }])
-  expect(await aws.events()).toHaveLength(1)
-})
-
 it('a handler that calls a service writes one invoice', async () => {
   const { aws, run, read } = await openRecipe('invoices.ts', 'billOrder', { invoices: ['invoiceId'] })
   await run({ orderId: 'o-1' })

@@ -8,7 +8,7 @@ import { PutItemCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dy
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts'
+import { type Handler, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { forget, redrive } from '../../../src/ops/index.ts'
@@ -20,9 +20,7 @@ import { awsError } from '../../support/faults/faults.ts'
 import {
   asks,
   atEachRequest,
-  createWire,
   followedBy,
-  precededBy,
   refused,
   unanswered,
   type WireFault,
@@ -40,146 +38,25 @@ const PAGE = 'docs/guides/recipes.md'
 /** Imports a fresh copy of a sample file, so that tests share no module state. */
 const load = async (file: string) => import(join(await writePage(PAGE), file))
 
-describe('the read-modify-write recipe', () => {
-  const commits = asks('TransactWriteItems', 'wallets')
-
-  async function openWallet() {
-    const page = await openPage(PAGE, { wallets: ['walletId'], entries: ['id'], credits: ['creditId'] })
-    const { aws } = page
-    const { bookEntry } = await page.open('book-entry.ts')
-    const wire = createWire()
-    const documentClient = nativeClient(wire.tap(aws.dynamo))
-    const outbox = createOutbox({ documentClient })
-    const attempts: number[] = []
-    await aws.deliverTo(
-      createConsumer({
-        name: 'wallets',
-        handlers: [{ ...bookEntry, backoff: { firstSeconds: 1, capSeconds: 1 } }],
-        ignore: ['withdrawal.approved', 'withdrawal.declined', 'wallet.credited'],
-        ledger: createLedger({ documentClient }),
-        outbox,
-        around: (_, { attempt }, next) => {
-          attempts.push(attempt)
-          return next()
-        },
-      }),
-    )
-    const book = async (amounts: readonly number[]): Promise<void> => {
-      const events = amounts.map((cents) => ({
-        source: 'api',
-        type: 'entry.requested',
-        data: { walletId: 'w', cents },
-      }))
-      await outbox.transact({ events })
-      await aws.idle({ timeoutMs: 2 * MINUTE })
-    }
-    return { ...page, wire, book, attempts }
-  }
-
-  describe.each([2, 10, 50])('with %i writers of one item', (writers) => {
-    it.each(['exists', 'is missing', 'loses responses'])('books each entry once if the wallet %s', async (state) => {
-      const { put, read, wire, book } = await openWallet()
-      const owner = state === 'exists' ? { owner: 'ann' } : undefined
-      if (owner) await put('wallets', { walletId: 'w', balance: 0, ...owner })
-      // All writers have read the wallet before the first one commits.
-      const allHaveRead = Promise.withResolvers<void>()
-      let sent = 0
-      wire.always(commits, async (send, request) => {
-        const n = ++sent
-        if (n === writers) allHaveRead.resolve()
-        await allHaveRead.promise
-        return state === 'loses responses' && (n <= writers || n % 5 === 0) ? unanswered(send, request) : send()
-      })
-      await book(Array(writers).fill(1))
-      expect(await read('wallets')).toEqual([{ walletId: 'w', balance: writers, version: writers, ...owner }])
-      expect((await read('entries')).map(({ balance }) => balance).sort((a, b) => a - b)).toEqual(upTo(writers))
-    })
+it('a service that commits by itself writes one invoice if the handler fails after calling it', async () => {
+  const { aws, open, read } = await openPage(PAGE, { invoices: ['invoiceId'] })
+  const { billOrder, createInvoice } = await open('invoices.ts')
+  const attempts: number[] = []
+  await aws.deliverTo({
+    name: 'billing',
+    handlers: [{ ...billOrder, backoff: { firstSeconds: 0, capSeconds: 0 } }],
+    ignore: ['invoice.created'],
+    around: async (_, { attempt }, next) => {
+      await next()
+      if (attempts.push(attempt) === 1) throw new Error('a later step has failed')
+    },
   })
-
-  it('declines the debits that would overdraw the wallet', async () => {
-    const { read, book } = await openWallet()
-    await book([35])
-    await book(Array(5).fill(-10))
-    expect(await read('wallets')).toMatchObject([{ balance: 5 }])
-    expect((await read('entries')).filter(({ declined }) => declined)).toHaveLength(2)
-  })
-
-  it('does not overwrite a change that another wallet sample makes after its read', async () => {
-    const { aws, open, read, wire, book } = await openWallet()
-    const { withdraw } = await import(join(await writePage('docs/guides/handle-events.md'), 'withdraw.ts'))
-    const { creditRefund } = await open('credits.ts')
-    const data = { creditId: 'c', walletId: 'w', cents: 30 }
-    await book([100])
-    for (const other of [withdraw, withdraw, creditRefund])
-      wire.once(
-        commits,
-        precededBy(() => aws.runHandler(other, { data })),
-      )
-    await book([1])
-    expect(await read('wallets')).toMatchObject([{ balance: 71 }])
-  })
-
-  it('books the entry in the next attempt after ten lost races', async () => {
-    const { put, read, wire, book, attempts } = await openWallet()
-    vi.spyOn(Math, 'random').mockReturnValue(0)
-    for (const n of upTo(10))
-      wire.once(
-        commits,
-        precededBy(() => put('wallets', { walletId: 'w', balance: n, version: n })),
-      )
-    await book([100])
-    expect(attempts).toMatchObject([1, 2])
-    expect(await read('wallets')).toMatchObject([{ balance: 110 }])
-  })
-})
-
-describe('one service for an API and a handler', () => {
-  it('books a credit once, whether the API or the handler gets it first', async () => {
-    const { aws, open, read } = await openPage(PAGE, { wallets: ['walletId'], credits: ['creditId'] })
-    const { postCredit, creditRefund } = await open('credits.ts')
-    const credit = (creditId: string) => ({ creditId, walletId: 'w', cents: 100 })
-    const byApi = (id: string) => repeat(() => postCredit(credit(id)))
-    const byHandler = (id: string) => repeat(() => aws.runHandler(creditRefund, { data: credit(id) }))
-    for (const call of [byApi, byHandler]) await call('a')
-    for (const call of [byHandler, byApi]) await call('b')
-    await Promise.all([byApi('c'), byHandler('c')])
-    expect(await read('wallets')).toMatchObject([{ balance: 300 }])
-    expect(await aws.events()).toHaveLength(3)
-  })
-
-  it('tells the API that the handler has booked a credit, also after its key has expired', async () => {
-    const { aws, open, put, read } = await openPage(PAGE, { wallets: ['walletId'], credits: ['creditId'] })
-    const { postCredit, creditRefund } = await open('credits.ts')
-    const data = { creditId: 'a', walletId: 'w', cents: 100 }
-    await aws.runHandler(creditRefund, { data })
-    expect(await repeat(async () => (await postCredit(data)).duplicate)).toEqual([true, true, true])
-    await expect(postCredit({ ...data, cents: 7 })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
-    const expired = { ...data, creditId: 'old' }
-    await put('credits', expired)
-    await expect(postCredit(expired)).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
-    expect(await read('wallets')).toMatchObject([{ balance: 100 }])
-  })
-
-  it('writes one invoice if the handler fails after its call of the service', async () => {
-    const { aws, open, read } = await openPage(PAGE, { invoices: ['invoiceId'] })
-    const { billOrder, createInvoice } = await open('invoices.ts')
-    const attempts: number[] = []
-    await aws.deliverTo({
-      name: 'billing',
-      handlers: [{ ...billOrder, backoff: { firstSeconds: 0, capSeconds: 0 } }],
-      ignore: ['invoice.created'],
-      around: async (_, { attempt }, next) => {
-        await next()
-        if (attempts.push(attempt) === 1) throw new Error('a later step has failed')
-      },
-    })
-    await createOutbox().transact({ events: [{ source: 'shop', type: 'order.shipped', data: { orderId: 'o-1' } }] })
-    await repeat(() => createInvoice('request-1', 'o-2'))
-    await aws.idle()
-    expect(attempts).toEqual([1, 2])
-    expect((await read('invoices')).map(({ orderId }) => orderId).sort()).toEqual(['o-1', 'o-2'])
-    expect((await aws.events()).filter(({ type }) => type === 'invoice.created')).toHaveLength(2)
-  })
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.shipped', data: { orderId: 'o-1' } }] })
+  await repeat(() => createInvoice('request-1', 'o-2'))
+  await aws.idle()
+  expect(attempts).toEqual([1, 2])
+  expect((await read('invoices')).map(({ orderId }) => orderId).sort()).toEqual(['o-1', 'o-2'])
+  expect((await aws.events()).filter(({ type }) => type === 'invoice.created')).toHaveLength(2)
 })
 
 it('the recipe for an API repeats a reply, with the table that the page describes', async () => {

@@ -6,11 +6,11 @@ import { MINUTE } from '../../support/durations.ts'
 import { ANN } from '../../support/setups/wired-shop.ts'
 import { openPage } from './open-page.ts'
 
-const data = { walletId: 'w', creditId: 'c', cents: 50 }
+const data = { walletId: 'w', entryId: 'e', cents: 50 }
 
 /** Delivers one event to a sample's handler. With `isSwallowed`, its first run does nothing. */
 async function deliver(page: string, file: string, name: string, isSwallowed: boolean) {
-  const opened = await openPage(page, { wallets: ['walletId'], credits: ['creditId'] })
+  const opened = await openPage(page, { wallets: ['walletId'], entries: ['walletId', 'entryId'] })
   const { aws } = opened
   const sample: Handler = (await opened.open(file))[name]
   const run = vi.fn(sample.run)
@@ -29,13 +29,13 @@ async function deliver(page: string, file: string, name: string, isSwallowed: bo
   return { ...opened, run, warn, replayIt, published }
 }
 
-it.each([true, false])('replays of `credit-refund` book and publish once. First run lost: %s', async (isSwallowed) => {
-  const credit = await deliver('docs/guides/recipes.md', 'credits.ts', 'creditRefund', isSwallowed)
+it.each([true, false])('replays of `book-entry` book and publish once. First run lost: %s', async (isSwallowed) => {
+  const credit = await deliver('docs/guides/handle-events.md', 'entries.ts', 'bookEntry', isSwallowed)
   await credit.replayIt()
   await credit.replayIt()
   expect(credit.run).toHaveBeenCalledTimes(3)
   expect(await credit.read('wallets')).toMatchObject([{ balance: 50 }])
-  expect(await credit.published()).toEqual(['wallet.credited'])
+  expect(await credit.published()).toEqual(['entry.booked'])
   expect(credit.warn).not.toHaveBeenCalled()
 })
 

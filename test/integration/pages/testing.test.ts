@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type HandlerContext, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { DAY } from '../../support/durations.ts'
+import { upTo } from '../../support/up-to.ts'
 import { describeTestsOf, openPage, repeat } from './open-page.ts'
 
 const PAGE = 'docs/guides/testing.md'
@@ -56,4 +57,27 @@ it.each([
   await aws.advanceTime((days - 1) * DAY)
 
   expect(await deposit()).toMatchObject({ duplicate: false })
+})
+
+it('ten concurrent calls show a lost update', async () => {
+  const { aws, put, read } = await openPage(PAGE, { wallets: ['walletId'] })
+  await put('wallets', { walletId: 'w', balance: 0 })
+  const credit = on('credit.requested', 'credit', async (_, ctx) => {
+    const [wallet] = await read('wallets')
+    await ctx.commit([{ Put: { TableName: 'wallets', Item: { ...wallet, balance: wallet?.['balance'] + 1 } } }])
+  })
+  await Promise.all(upTo(10).map(() => aws.runHandler(credit, { data: {} })))
+  expect((await read('wallets'))[0]?.['balance']).toBeLessThan(10)
+})
+
+it('`idle` sends the events that have waited during an SQS outage', async () => {
+  const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], shipments: ['orderId'] })
+  const { placeOrder, shipping } = await open('shop.ts')
+  await aws.deliverTo(shipping)
+  aws.setSqsOutage(true)
+  await placeOrder('o-1')
+  expect(await read('shipments')).toEqual([])
+  aws.setSqsOutage(false)
+  await aws.idle()
+  expect(await read('shipments')).toEqual([{ orderId: 'o-1' }])
 })
