@@ -17,14 +17,7 @@ import { someFunction, synthesise } from '../../support/cdk/cdk.ts'
 import { deployedRoutes } from '../../support/cdk/routed-functions.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
-import {
-  asks,
-  atEachRequest,
-  followedBy,
-  refused,
-  unanswered,
-  type WireFault,
-} from '../../support/faults/wire.ts'
+import { asks, atEachRequest, followedBy, refused, unanswered, type WireFault } from '../../support/faults/wire.ts'
 import { gapsIn } from '../../support/gaps.ts'
 import { orderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/setups/relay-world.ts'
