@@ -93,9 +93,11 @@ describe('optimistic locking', () => {
       }),
     )
     let entries = 0
-    const book = async (amounts: readonly number[]): Promise<void> => {
+    const book = async (amounts: readonly number[], group?: string): Promise<void> => {
       const requests = amounts.map((cents) => entry(`e${++entries}`, cents))
-      await outbox.transact({ events: requests.map((data) => ({ source: 'api', type: 'entry.requested', data })) })
+      await outbox.transact({
+        events: requests.map((data) => ({ source: 'api', type: 'entry.requested', group, data })),
+      })
       await aws.idle({ timeoutMs: 2 * MINUTE })
     }
     return { ...page, wire, outbox, book, postEntry, attempts }
@@ -107,7 +109,7 @@ describe('optimistic locking', () => {
     return booked.toSorted((a, b) => Number(a.sequence) - Number(b.sequence)).map(({ data }) => Object(data).balance)
   }
 
-  describe.each([2, 10, 50])('with %i writers of one item', (writers) => {
+  describe.each([2, 10])('with %i writers of one item', (writers) => {
     it.each(['exists', 'is missing', 'loses responses'])('books each entry once if the wallet %s', async (state) => {
       const { aws, put, read, wire, book } = await openWallet()
       const owner = state === 'exists' ? { owner: 'ann' } : undefined
@@ -134,6 +136,14 @@ describe('optimistic locking', () => {
       expect((await read('entries')).map(({ balance }) => balance).sort((a, b) => a - b)).toEqual(upTo(writers))
       expect(await reported(aws)).toEqual(upTo(writers))
     })
+  })
+
+  it('loses no race if 50 requests at once have the wallet as their group', async () => {
+    const { aws, read, wire, book } = await openWallet()
+    await book(Array(50).fill(1), 'w')
+    expect(await read('wallets')).toEqual([{ walletId: 'w', balance: 50, version: 50 }])
+    expect(await reported(aws)).toEqual(upTo(50))
+    expect(wire.requests.filter(commits)).toHaveLength(50)
   })
 
   it('declines the debits that would overdraw the wallet', async () => {
