@@ -138,7 +138,8 @@ describe("the outbox's CloudFormation exports", () => {
   })
 
   it('lose the old table in a restore, so the stacks that import it must be deployed first', async () => {
-    expect(await readSection('docs/operate/restore.md#restore-the-outbox-table')).toContain(
+    expect(await readSection('docs/operate/restore.md#restore-the-outbox-table')).toContain('(#deploy-the-new-table)')
+    expect(await readSection('docs/operate/restore.md#deploy-the-new-table')).toContain(
       'deploy those first with `cdk deploy --exclusively`',
     )
     const before = deploy({ consumer: true })

@@ -38,7 +38,7 @@ describe('a schema has rejected a price, and a later price was handled', () => {
 
   it('the printed redrive changes nothing and warns, so that the old price can be discarded', async () => {
     const { shop, prices, page } = await fixTheSchema()
-    page.says('[check that the redrive is safe](../operate/dead-letters.md#is-it-safe-to-redrive) before you add')
+    page.says('[Check that the redrive is safe](../operate/dead-letters.md#is-it-safe-to-redrive) before you add')
     expect((await page.peek('redrive', 'any')).words).toContain('Later events of group tea')
     await shop.type(`discard ${idOf(shop, 'old')} --handler shop/send-confirmation --unfinished --reason stale --yes`)
     await page.confirm('redrive')
