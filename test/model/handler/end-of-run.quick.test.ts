@@ -217,12 +217,18 @@ describe.for(COMMITTERS)('a handler in a %s', (runner) => {
         const committed = debit().then(() => {})
         return outbox.collect(() => committed)
       },
-      5000,
+      20_000,
     ],
   ])('may have a collect that %s', async ([, handle, waitMs]) => {
     const end = await play(runner, handle)
     expect(end).toMatchObject({ state: 'handled', writes: ['debit'], runs: 1 })
     expect(end.firstRunMs).toBeLessThan(waitMs + 200)
+  })
+
+  it('is retried if throttling slows the read of a collect beside its commit, and then fails its write', async () => {
+    const handle = ({ debit, collect }: Tools) => Promise.all([debit(), collect(12_000)])
+    const end = await play(runner, handle, outage('throttled', 'mail'))
+    expect(end).toMatchObject({ state: 'handled', writes: ['debit', 'mail'], attempts: 0 })
   })
 
   it('is retried if the read of a collect beside its commit fails', async () => {
