@@ -18,7 +18,15 @@ const chosen = new WeakMap<Place, Choice>()
 /** Returns what the input's description says about a place: one entry for each branch that its owner can take. */
 export function declarationsAt(input: Description, place: Place): Branch[] {
   const owners = place.parent ? choiceAt(input, place.parent).branches : UNDESCRIBED
-  return owners.map((owner) => membersAt(input, owner, place).flatMap((member) => partsOf(input, member)))
+  return owners.map((owner) => declarationsIn(input, owner, place))
+}
+
+/**
+ * Like `declarationsAt`, but behind a `preprocess` it leaves out the branches whose discriminator the data contradicts.
+ * That is a guess, because the `preprocess` can change a discriminator.
+ */
+export function likelyDeclarationsAt(input: Description, place: Place): Branch[] {
+  return likelyBranchesAt(input, place.parent).map((owner) => declarationsIn(input, owner, place))
 }
 
 /** Whether an object around a place is changed before it is checked. */
@@ -51,6 +59,8 @@ export function hasSideWithout(
 
 const lettersOf = (name: string): string => name.replace(/[^\p{L}\d]/gu, '').toLowerCase()
 const partsOf = (root: Description, description: Description): Description[] => branchesOf(root, description).flat()
+const declarationsIn = (root: Description, owner: Branch, place: Place): Branch =>
+  membersAt(root, owner, place).flatMap((member) => partsOf(root, member))
 
 function choiceAt(input: Description, place: Place): Choice {
   const choice = chosen.get(place) ?? choose(input, place)
@@ -60,14 +70,25 @@ function choiceAt(input: Description, place: Place): Choice {
 
 function choose(input: Description, place: Place): Choice {
   const owners = place.parent ? choiceAt(input, place.parent).branches : UNDESCRIBED
-  const inOwner = (owner: Branch): readonly Branch[] =>
-    combine(membersAt(input, owner, place).map((member) => branchesOf(input, member)))
-  const all = limited([...new Set(owners.flatMap(inOwner))])
+  const all = branchesIn(input, owners, place)
 
   const isMoved = isBehindPreprocess(input, place)
   const fitting = isMoved ? all : all.filter((branch) => mayTake(branch, place.value))
   const branches = fitting.length > 0 ? fitting : all
   return { branches, isPreprocessed: isMoved || branches.some((parts) => parts.some((one) => one.isPreprocessed)) }
+}
+
+function likelyBranchesAt(input: Description, place: Place | undefined): readonly Branch[] {
+  if (place === undefined) return UNDESCRIBED
+  const all = branchesIn(input, likelyBranchesAt(input, place.parent), place)
+  const likely = all.filter((branch) => !branch.some((one) => contradicts(one, place.value)))
+  return likely.length > 0 ? likely : all
+}
+
+function branchesIn(input: Description, owners: readonly Branch[], place: Place): readonly Branch[] {
+  const inOwner = (owner: Branch): readonly Branch[] =>
+    combine(membersAt(input, owner, place).map((member) => branchesOf(input, member)))
+  return limited([...new Set(owners.flatMap(inOwner))])
 }
 
 function membersAt(root: Description, owner: Branch, { parent, name }: Place): Description[] {
@@ -118,6 +139,13 @@ function mayTake(branch: Branch, value: unknown): boolean {
       const given: unknown = Object(value)[name]
       return choicesOf(field)?.includes(given) ?? (given !== undefined || field.type === undefined)
     })
+  })
+}
+
+function contradicts({ properties = {} }: Description, value: unknown): boolean {
+  return Object.entries(properties).some(([name, field]) => {
+    const given: unknown = Object(value)[name]
+    return given !== undefined && choicesOf(field)?.includes(given) === false
   })
 }
 

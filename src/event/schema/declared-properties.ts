@@ -1,7 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isObject } from '../../base/members.ts'
 import type { StandardSchema } from '../standard-schema.ts'
-import { type Branch, declarationsAt, descriptionsLike, hasSideWithout, isBehindPreprocess } from './branches.ts'
+import {
+  type Branch,
+  declarationsAt,
+  descriptionsLike,
+  hasSideWithout,
+  isBehindPreprocess,
+  likelyDeclarationsAt,
+} from './branches.ts'
 import { valuesIn } from './compare.ts'
 import { describe } from './describe.ts'
 import type { Description } from './description.ts'
@@ -24,9 +31,12 @@ export function declarationOf(schema: StandardSchema, place: Place): 'default' |
   const without = declarations.filter((branch) => !branch.some(hasDefault) || branch.some(isBypassed))
   if (without.length === 0) return 'default'
 
+  const hides = (branch: Branch): boolean => branch.some(({ hidesDefault }) => hidesDefault)
+  if (without.every(hides)) return 'unknown'
+
   // Behind a `preprocess`, no branch is ruled out, and a hidden default cannot be recognized by its value.
-  const hiding = without.filter((branch) => branch.some(({ hidesDefault }) => hidesDefault))
-  return hiding.length >= (isBehindPreprocess(input, place) ? 1 : without.length) ? 'unknown' : 'no-default'
+  const isInDoubt = without.some(hides) && isBehindPreprocess(input, place)
+  return isInDoubt && likelyDeclarationsAt(input, place).some(hides) ? 'unknown' : 'no-default'
 }
 
 function hasDefault(description: Description): boolean {

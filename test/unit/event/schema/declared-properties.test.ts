@@ -143,6 +143,17 @@ describe('a secret that a transform fills in', () => {
     expect(await storedOrRefused(schema, { kind: 'b', pin: 'SECRET' })).toEqual({ kind: 'b', token: 'none' })
   })
 
+  it("is not stored if a preprocess of Effect fills it in, but another branch's default is", async () => {
+    const union = Schema.Union([effectOther, Schema.Struct({ kind: Schema.Literal('a'), token: Schema.String })])
+    const decode = SchemaGetter.transform((all: Properties) => (all['kind'] === 'a' ? fill(all) : { ...all }))
+    const card = Schema.Any.pipe(Schema.decodeTo(union, { ...Object(effectFill), decode } as never))
+    const schema = Schema.toStandardSchemaV1(Schema.Struct({ card }))
+    expect(await storedOrRefused(schema, { card: { kind: 'a' } })).toEqual({ card: { kind: 'a' } })
+    expect(await storedOrRefused(schema, { card: { kind: 'b', pin: '1' } })).toEqual({
+      card: { kind: 'b', token: 'none' },
+    })
+  })
+
   it('is told from the values of an async default', async () => {
     const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
     expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })
