@@ -41,7 +41,7 @@ it.each(MODELS)(
 it('a split loses no work of a dead letter that is older than its outbox row', async () => {
   const tally: Tally = new Map()
   await holds(lateSplits, 5, (plan) => play('consumer', plan, tally))
-  if (TRIES_ALL) expect(tally.get(EXPIRED)).toBeGreaterThan(0)
+  expect(tally.get(EXPIRED)).toBeGreaterThan(0)
 })
 
 it('verify reports nothing after the canary of a move and a rename', async () => {

@@ -145,6 +145,8 @@ export const lateSplits: fc.Arbitrary<Plan> = plans.map(({ releases, ...plan }) 
     edits: [{ kind: 'split', nth: 0, types: [] }],
     also: undefined,
     isTidy: false,
+    // Only a split that stays moves the dead letter.
+    rollback: one.rollback && { ...one.rollback, returns: true },
     traffic: { ...one.traffic, before: [{ group: 'g', type: 't', trouble: 'refused', nth: 0 }, ...one.traffic.before] },
   })),
 }))
