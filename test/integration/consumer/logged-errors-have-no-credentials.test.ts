@@ -166,6 +166,7 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     ['a request of got', Object.assign(new PassThrough(), { requestUrl: url, options: settings, id: 'SHOWN' })],
     ['a request of undici', { method: 'GET', headers: rawHeaders }],
     ['a request of the AWS SDK', { method: 'POST', headers: { ...headers, 'x-amz-security-token': 'SECRET' } }],
+    ['an event of API Gateway', { request: { headers, queryStringParameters: params } }],
     ['bare headers', { headers }],
     ['bare headers in lower case', { headers: { authorization: 'SECRET', apikey: 'SECRET', accept: 'SHOWN' } }],
     ['headers as pairs', { headers: Object.entries(headers) }],
