@@ -39,6 +39,11 @@ it('`status` suggests deleting a leftover DLQ message after a replay has handled
   expect(await verdict(shop)).toEqual({ concerns: [], notes: [] })
 })
 
+it('`status` omits what is only for the console, such as the number of those messages', async () => {
+  const shop = await handledByReplay(1)
+  expect(JSON.stringify(await readStatus(shop.system))).not.toMatch(/"(?:forConsole|leftover)":/)
+})
+
 it('`status` still reports a new dead letter when the DLQ also holds the message of an already handled event', async () => {
   const shop = await handledByReplay(1)
   shop.deadLetters.accept({ MessageBody: 'moved', MessageGroupId: 'other', MessageDeduplicationId: 'moved' })

@@ -122,13 +122,13 @@ describe.each(RECEIVERS)('a %s', (kind) => {
       await app.deploy('pay', 'stock')
       await app.order('other', DAY)
       expect(await app.unverified()).toBe(2)
-      expect((await app.status()).concerns.map(({ text }) => text).join()).toContain(
-        'shop/stock is back, but has missed 2',
-      )
+      const concerns = async () => (await app.status()).concerns.map(({ text }) => text).join()
+      expect(await concerns()).toContain('shop/stock is back, but has missed 2')
       expect(await app.verify(REPAIR)).toMatchObject({ repaired: 0, unrepaired: { 'may-repeat': 2 } })
       expect(await app.verify({ ...REPAIR, force: true, dryRun: true })).toMatchObject({ planned: { repaired: 2 } })
       await app.pass(MINUTE)
       expect(app.doneBy('stock')).toEqual([2, 5])
+      expect(await concerns()).toContain('shop/stock is back, but has missed 2')
 
       expect(await app.verify({ ...REPAIR, force: true })).toMatchObject({ repaired: 2 })
       await app.pass(DAY)
