@@ -9,6 +9,7 @@ import {
   HINT_VISIBILITY_SECONDS,
   type HintSetting,
   hintBatchSize,
+  hintConcurrency,
 } from '../../src/deployment/deployed-settings.ts'
 import { VARIABLES } from '../../src/deployment/settings.ts'
 import { commonProps } from '../consumer/consumer-queue.ts'
@@ -56,11 +57,7 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     'Its messages only name rows. If one is lost, the sweeper finds the rows.',
   )
 
-  // Limit each of the relay's two internal queues to a quarter of its reserved concurrency, which leaves half for
-  // DynamoDB Streams. Lambda accepts a `maxConcurrency` from 2 to 1,000.
-  const maxConcurrency = reservedConcurrency
-    ? Math.min(1000, Math.max(2, Math.floor(reservedConcurrency / 4)))
-    : undefined
+  const maxConcurrency = reservedConcurrency ? hintConcurrency(reservedConcurrency) : undefined
   const mapping = new EventSourceMapping(scope, `Relay${id}Mapping`, {
     target: relay,
     eventSourceArn: queue.queueArn,

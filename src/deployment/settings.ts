@@ -44,6 +44,8 @@ export const VARIABLES = {
   batchItemFailures: 'OUTBOX_BATCH_ITEM_FAILURES',
 } as const
 
+export const DEFAULT_LEDGER_DAYS = 30
+
 /**
  * The environment variable that turns off Powertools metrics. It is set to `true` on an outbox's functions if the
  * outbox has `metrics: false`.

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { checkOptions } from '../base/options.ts'
+import { KEY_ACTIONS, NETWORK_ACTIONS } from '../deployment/deployed-settings.ts'
 import type { Template } from './cloudformation.ts'
 import {
   generatedFunctions,
@@ -14,22 +15,6 @@ import {
 } from './resources.ts'
 
 const KEY_ARN = /^arn:[\w-]+:kms:[\w-]+:\d{12}:key\/[\w-]+$/
-const KEY_ACTIONS = [
-  'kms:Decrypt',
-  'kms:DescribeKey',
-  'kms:Encrypt',
-  'kms:GenerateDataKey',
-  'kms:ReEncryptFrom',
-  'kms:ReEncryptTo',
-]
-const NETWORK_ACTIONS = [
-  'ec2:AssignPrivateIpAddresses',
-  'ec2:CreateNetworkInterface',
-  'ec2:DeleteNetworkInterface',
-  'ec2:DescribeNetworkInterfaces',
-  'ec2:DescribeSubnets',
-  'ec2:UnassignPrivateIpAddresses',
-]
 
 type Statement = { Resource: unknown }
 
@@ -93,7 +78,6 @@ export function vpc(
       warn(`${id} has lost its generated policy. Allow its role ${NETWORK_ACTIONS.join(', ')}.`)
       continue
     }
-    // Lambda creates the network interfaces later, so there is no narrower resource.
     allow(policyId, propertiesOfOne(template, policyId), NETWORK_ACTIONS, '*')
     // Lambda checks these permissions when the function joins the VPC.
     fn.DependsOn = [...new Set([fn.DependsOn ?? [], policyId].flat())]

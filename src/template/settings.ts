@@ -2,6 +2,8 @@
 
 import { isObject } from '../base/members.ts'
 import { checkOptions } from '../base/options.ts'
+import { CONCURRENCY_FOR_HINTS, hintConcurrency, VERIFIER as VERIFYING } from '../deployment/deployed-settings.ts'
+import { DEFAULT_LEDGER_DAYS, NO_METRICS_VARIABLE, VARIABLES } from '../deployment/settings.ts'
 import type { Resource, Template } from './cloudformation.ts'
 import {
   CONSUMER_FUNCTION,
@@ -16,17 +18,16 @@ import {
 } from './resources.ts'
 
 const INTERNAL_MAPPINGS = ['OutboxRelayWakeUpsMappingC740C9C8', 'OutboxRelayHandOversMapping7352A393']
-const LEDGER_DAYS = 30
 const DAY_SECONDS = 86_400
 
 /** Reserves `total` concurrent executions for the relay, at least 10, and one more for the sweeper. */
 export function reservedConcurrency(template: Template, total: number): void {
-  if (!Number.isInteger(total) || total < 10) throw new Error('reservedConcurrency needs a whole number of at least 10')
+  if (!Number.isInteger(total) || total < CONCURRENCY_FOR_HINTS)
+    throw new Error(`reservedConcurrency needs a whole number of at least ${CONCURRENCY_FOR_HINTS}`)
   propertiesOfOne(template, RELAY)['ReservedConcurrentExecutions'] = total
   propertiesOfOne(template, SWEEPER)['ReservedConcurrentExecutions'] = 1
 
-  // Each internal queue may use a quarter, which leaves half for the table's stream.
-  const MaximumConcurrency = Math.min(1000, Math.floor(total / 4))
+  const MaximumConcurrency = hintConcurrency(total)
   for (const id of INTERNAL_MAPPINGS)
     Object.assign(propertiesOfOne(template, id), { BatchSize: 10, ScalingConfig: { MaximumConcurrency } })
 }
@@ -38,7 +39,7 @@ export function reservedConcurrency(template: Template, total: number): void {
 export function keepRelayed(template: Template, retention: { readonly days: number }): void {
   const days = retention?.days
   // The row of a lost event must not expire before the verifier has checked it.
-  const least = VERIFIER in template.Resources ? 4 : 1
+  const least = VERIFIER in template.Resources ? VERIFYING.leastKeepDays : 1
   const cure = least > 1 ? '. For less, run template with --no-verify' : ''
   if (!Number.isInteger(days) || days < least || days > 365)
     throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365${cure}`)
@@ -46,14 +47,14 @@ export function keepRelayed(template: Template, retention: { readonly days: numb
 
   for (const id of [RELAY, SWEEPER])
     setVariable(id, propertiesOfOne(template, id), {
-      name: 'OUTBOX_KEEP_RELAYED_SECONDS',
+      name: VARIABLES.keepRelayedSeconds,
       value: String(days * DAY_SECONDS),
     })
-  if (days <= LEDGER_DAYS) return
+  if (days <= DEFAULT_LEDGER_DAYS) return
 
   for (const { id, fn } of generatedFunctions(template))
     if (CONSUMER_FUNCTION.test(id))
-      setVariable(id, fn.Properties, { name: 'LEDGER_KEEP_DAYS', value: String(days), keepsEarlier: true })
+      setVariable(id, fn.Properties, { name: VARIABLES.ledgerKeepDays, value: String(days), keepsEarlier: true })
 }
 
 /**
@@ -71,7 +72,7 @@ export function throwawayStage(template: Template): void {
   }
 
   for (const { id, fn } of generatedFunctions(template))
-    setVariable(id, fn.Properties, { name: 'POWERTOOLS_METRICS_DISABLED', value: 'true' })
+    setVariable(id, fn.Properties, { name: NO_METRICS_VARIABLE, value: 'true' })
 }
 
 type Variable = { readonly name: string; readonly value: string; readonly keepsEarlier?: boolean }

@@ -1,5 +1,5 @@
 import { shellQuote } from '../../base/words.ts'
-import { VARIABLES } from '../../deployment/settings.ts'
+import { DEFAULT_LEDGER_DAYS, VARIABLES } from '../../deployment/settings.ts'
 import { type ConsumerFacts, type Finding, missingFinding, type QueueFacts, shellFix } from './deployment.ts'
 
 /** The highest values that SQS allows. */
@@ -14,7 +14,6 @@ const DEFAULT_VISIBILITY_SECONDS = 1800
 /** With `MAX_RECEIVES`, a message still waits over three days for a function that cannot start. */
 const SHORTEST_VISIBILITY_SECONDS = 300
 const DAY_SECONDS = 86_400
-const LEDGER_DAYS = 30
 
 const NO_QUEUE =
   'New events stay in the outbox table. A deleted queue loses its messages: once it is back, follow "After a queue was purged" in docs/operate/lost-events.md.'
@@ -164,7 +163,7 @@ function describeWrongPolicy(redrive: QueueFacts['redrive'], dead: QueueFacts): 
  * has expired, a late duplicate would be handled again.
  */
 function checkLedgerRetention(consumer: ConsumerFacts, queue: QueueFacts, dead: QueueFacts): readonly Finding[] {
-  const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? LEDGER_DAYS)
+  const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? DEFAULT_LEDGER_DAYS)
   const longest = (queue.retentionSeconds + dead.retentionSeconds) / DAY_SECONDS
   if (kept >= longest) return []
 
