@@ -17,7 +17,10 @@ export function useAbsent(handler: string | undefined): AbsentHandler | undefine
 }
 
 /** The pauses of a handler, of its consumer, and of a name whose place it has taken. */
-export function usePauses(handler: string): readonly PauseState[] {
-  const { pauses = [] } = useContext(StatusContext).status ?? {}
+export function pausesOf(handler: string, pauses: readonly PauseState[] = []): readonly PauseState[] {
   return pauses.filter(({ name, heirs }) => `${handler}/`.startsWith(`${name}/`) || heirs?.includes(handler))
+}
+
+export function usePauses(handler: string): readonly PauseState[] {
+  return pausesOf(handler, useContext(StatusContext).status?.pauses)
 }

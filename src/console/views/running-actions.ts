@@ -5,7 +5,7 @@ export type ActionControl = Pick<ProgressOptions, 'signal'> & { readonly onDone?
 
 type Running = { done: number; readonly stop: AbortController }
 
-export type RunningActions = {
+type RunningActions = {
   readonly run: <Result>(id: string | undefined, act: (control: ActionControl) => Promise<Result>) => Promise<Result>
   readonly progress: (id: string) => number
   readonly stop: (id: string) => void

@@ -9,7 +9,7 @@ import { pausedText } from '../../views/paused-text.ts'
 import { useApi } from '../api-client.ts'
 import { eventAddress, Name, NameList, StateLabel, UncheckedNotes, useAbout } from '../parts.tsx'
 import { PauseButton } from '../pause-button.tsx'
-import { StatusContext } from '../status.ts'
+import { pausesOf, StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
 
 type Row = {
@@ -129,9 +129,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
 
 type Status = ApiResponses['status'] | undefined
 
-function isPaused(name: string, status: Status): boolean {
-  return status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`) || pause.heirs?.includes(name)) === true
-}
+const isPaused = (name: string, status: Status): boolean => pausesOf(name, status?.pauses).length > 0
 
 function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
   const open = [
