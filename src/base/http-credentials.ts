@@ -1,5 +1,6 @@
 import { isCredential, isQueryCredential, redactUrls } from './credentials.ts'
-import { isObject } from './members.ts'
+import { propertyOf } from './errors.ts'
+import { isObject, isText } from './members.ts'
 
 /*
  * Which log fields may have the credentials of an HTTP call, and which of their parts are secret? Clients differ in
@@ -15,6 +16,7 @@ const QUERY = /^(?:params|query|qs|searchParams|queryStringParameters)$/
 const HEADER_CREDENTIAL = /^(?!www-|access-control-)(?!.*idempotency).*(?:auth(?!or)|session|key$)/i
 /** The columns of a CSV file are a list of headers too, and one of them can be `password`. */
 const LISTED_HEADER = /^[\w-]{1,100}-\w{1,100}$|^(?:authorization|cookie|apikey)$/i
+const AUTHORIZATION = /^(?:proxy-)?authorization$/i
 /** A header line of a request that is already serialized. */
 const HEADER_LINE = /(?:^|\r\n)([\w-]{1,100}):/g
 /** A string property in a JSON text. */
@@ -38,7 +40,7 @@ export function isHttp(value: unknown): boolean {
 /** Whether the fields themselves are the properties of a request or response, or its headers. */
 export function areHttpParts(fields: object): boolean {
   // The request of got, or of an axios call without a response, is a stream that has its headers further down.
-  if (isHttp(fields) || '_writableState' in fields) return true
+  if (isHttp(fields) || '_writableState' in fields || hasAuthorization(fields)) return true
 
   const properties = Object.entries(Object.getOwnPropertyDescriptors(fields))
   return properties.some(([name, { value }]) => isEvidentSecret(listedName(fields, name) ?? name, value))
@@ -47,6 +49,8 @@ export function areHttpParts(fields: object): boolean {
 /** Whether a property is a secret header, or a collection of headers with one. */
 export function hasSecretHeader(owner: object, name: string, value: unknown): boolean {
   if (isEvidentSecret(listedName(owner, name) ?? name, value)) return true
+  // `JSON.stringify` passes the fields themselves under an empty name.
+  if (name === '') return isObject(value) && hasAuthorization(value)
   if (!HEADERS.test(name)) return false
   if (typeof value === 'string') return hasSecretLine(value)
   if (!isObject(value)) return false
@@ -76,6 +80,10 @@ export function redactText(text: string, name: string): string {
 
 const isSecretHeader = (name: string): boolean => isCredential(name) || HEADER_CREDENTIAL.test(name)
 
+/** Headers that are passed as the fields themselves have no name that shows what they are. So any value counts. */
+const hasAuthorization = (fields: object): boolean =>
+  Object.keys(fields).some((name) => AUTHORIZATION.test(name) && isText(propertyOf(fields, name)))
+
 /**
  * Returns the name of the secret header whose value is at `key`, if the owner lists the two apart. Node and undici list
  * names and values in turn, `fetch` takes pairs, and Playwright and HAR files have `{ name, value }`.
@@ -89,11 +97,11 @@ function listedName(owner: object, key: string): string | undefined {
 const hasSecretLine = (text: string): boolean =>
   text.matchAll(HEADER_LINE).some(([, name = '']) => isSecretHeader(name))
 
-/** Recognizes a header wherever it stands. A payment's `authorization` code has no scheme, such as `Bearer`. */
+/** Recognizes a header wherever it stands. A payment's `authorization` code is short, and has no scheme like `Bearer`. */
 function isEvidentSecret(name: string, value: unknown): boolean {
   if (/^set-cookie$/i.test(name)) return true
   if (typeof value !== 'string') return false
   if (/^cookie$/i.test(name)) return /^[^\s=;]+=/.test(value)
-  if (/^(?:proxy-)?authorization$/i.test(name)) return /^[\w-]+ \S/.test(value)
+  if (AUTHORIZATION.test(name)) return /^(?:[\w-]+ \S|\S{20})/.test(value)
   return /^x-|api-key$/i.test(name) && isSecretHeader(name)
 }

@@ -172,6 +172,7 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     ['headers as pairs', { headers: Object.entries(headers) }],
     ['raw headers', { rawHeaders }],
     ['headers without an owner', headers],
+    ['a key without a scheme or an owner', { authorization: 'lin_api_0123456789SECRET', accept: 'SHOWN' }],
     ['a cookie without an owner', { cookie: 'sid=SECRET', accept: 'SHOWN' }],
     ['a list of raw headers', ['Accept', 'SHOWN', 'Cookie', 'sid=SECRET']],
     ['a list of pairs', Object.entries({ accept: 'SHOWN', authorization: 'Bearer SECRET' })],
@@ -185,6 +186,19 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
       expect(line).not.toContain('SECRET')
       vi.restoreAllMocks()
     }
+  })
+
+  it.each(['authorization', 'Authorization', 'Proxy-Authorization'])('hides any text in the field %s', async (name) => {
+    const line = await loggedInHandler(isInstrumented, () => ({ [name]: 'SECRET', accept: 'SHOWN' }))
+    expect(line).toMatchObject({ [name]: '[hidden]', accept: 'SHOWN' })
+  })
+
+  it.each([Buffer.from(data), new TextEncoder().encode(data)])('cuts a binary request body', async (bytes) => {
+    const config = { ...settings, data: bytes }
+    const line = await loggedInHandler(isInstrumented, () => ({
+      ...failure({ config, response: { status: 402, config } }),
+    }))
+    expect(line).toMatchObject({ config: { data: '[cut]' }, response: { status: 402, config: { data: '[cut]' } } })
   })
 
   it("keeps an event's own headers, although their names look like credentials", async () => {
