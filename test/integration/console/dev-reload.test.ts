@@ -44,14 +44,15 @@ async function startWith(code: string, handler = '() => {}') {
 
   const reloads = () => printed.match(/^dev: the code has changed.*/gm) ?? []
   const reload = (n: number) => waitFor(() => reloads()[n], { describe: () => printed })
-  const send = async (event: object): Promise<void> => {
+  const request = (name: string, init?: RequestInit) => {
     const { origin, hash } = new URL(dev.url())
-    const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
-    const body = JSON.stringify({ source: 'desk', type: 't', data: {}, ...event })
-    await fetch(`${origin}/api/send`, { method: 'POST', headers, body })
+    return fetch(`${origin}/api/${name}`, { ...init, headers: { origin, authorization: `Bearer ${hash.slice(1)}` } })
   }
+  const send = (event: object) =>
+    request('send', { method: 'POST', body: JSON.stringify({ source: 'desk', type: 't', data: {}, ...event }) })
+  const problems = async () => (await (await request('dev-problems')).json()) as { running?: number; warning?: string }
   const says = (text: string) => waitFor(() => printed.includes(text), { describe: () => printed })
-  return { write, reloads, reload, send, says, printed: () => printed }
+  return { write, reloads, reload, send, problems, says, printed: () => printed }
 }
 
 const lineFor = (files: string) => `dev: the code has changed in ${files}. New attempts run the new code.`
@@ -97,4 +98,31 @@ it('saves that end a healthy run use no attempt, and its group stays in order', 
   expect(dev.printed().match(/^\w+ ends$/gm)).toEqual(['first ends', 'second ends'])
   expect(new Set(dev.printed().match(/(?<=^first begins .* as ).*/gm)).size).toBe(1)
   expect(dev.printed()).not.toMatch(/crash|dead/)
+})
+
+it('a slow handler that writes a watched file is not restarted without end', async () => {
+  const handler = `async () => {
+    console.log('begins')
+    writeFileSync(new URL('report.js', import.meta.url), '// ' + process.pid)
+    while (!existsSync(new URL('go', import.meta.url))) await new Promise((done) => setTimeout(done, 20))
+    console.log('ends')
+  }`
+  const dev = await startWith(`import { existsSync } from 'node:fs'`, handler)
+  await dev.send({ key: 'one' })
+  const runs = () => dev.printed().match(/^begins$/gm)?.length ?? 0
+  for (const n of [0, 1, 2, 3, 4, 5]) await dev.reload(n)
+
+  // The sixth run outlasts its own reload, and a save that comes after its first second.
+  const isRunningBesideNewCode = async () => {
+    const { running, warning = '' } = await dev.problems()
+    return running === 1 && !warning.includes('loading')
+  }
+  await waitFor(isRunningBesideNewCode)
+  dev.write('../rules.mjs', '// new')
+  await dev.reload(6)
+  await waitFor(isRunningBesideNewCode)
+
+  dev.write('go')
+  await dev.says('ends')
+  expect(runs()).toBe(6)
 })
