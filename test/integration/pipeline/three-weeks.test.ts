@@ -10,7 +10,7 @@ import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { asks, refused } from '../../support/faults/wire.ts'
 import { REGION } from '../../support/outbox-rows.ts'
 import { passDays, sweep } from '../../support/setups/aging-shop.ts'
-import { ANN, openWiredShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, openWorkingShop, WHY, type WiredShop } from '../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
 
 const WEEK = { keepRelayedSeconds: 7 * 86_400 }
@@ -40,9 +40,7 @@ it.each([1, 8, 13])("a handler's key stops a second payment after a pause of %i 
 })
 
 it.each([1, 15, 20])('`verify` repairs the event of a consumer that was stopped for %i days', async (days) => {
-  const shop = openWiredShop()
-  shop.fix()
-  await shop.order(['first'])
+  const shop = await openWorkingShop()
   await shop.write({ key: 'waiting' })
   await shop.relayPending()
 
@@ -59,9 +57,7 @@ it.each([1, 15, 20])('`verify` repairs the event of a consumer that was stopped 
 describe('after `keepRelayed` was raised from 7 days to 21', () => {
   /** A system that has run for 30 days with the shorter retention. */
   async function openOldShop(): Promise<WiredShop> {
-    const shop = openWiredShop()
-    shop.fix()
-    await shop.order(['first'])
+    const shop = await openWorkingShop()
     await passDays(shop, 30)
     return shop
   }

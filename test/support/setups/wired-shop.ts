@@ -307,6 +307,18 @@ export function openWiredShop({
   return shop
 }
 
+/** A wired shop whose handlers succeed. They have run for one event, so the ledger lists them. */
+export async function openWorkingShop(
+  options: Options = {},
+  firstEvent: Partial<NewEvent> = { key: 'first' },
+): Promise<WiredShop> {
+  const shop = openWiredShop(options)
+  shop.fix()
+  await shop.write(firstEvent)
+  await shop.run()
+  return shop
+}
+
 export function contains(content: unknown, text: string): boolean {
   function unpack(this: Record<string, unknown>, key: string, value: unknown): unknown {
     const bytes = this[key]

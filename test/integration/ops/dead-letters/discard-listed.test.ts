@@ -15,7 +15,7 @@ import {
   unanswered,
 } from '../../../support/faults/wire.ts'
 import { openFanOut } from '../../../support/setups/fan-out.ts'
-import { openWiredShop, WHY } from '../../../support/setups/wired-shop.ts'
+import { openWiredShop, openWorkingShop, WHY } from '../../../support/setups/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/setups/wired-workers.ts'
 
 const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>
@@ -185,9 +185,7 @@ describe('a list without its follow-up events', () => {
 })
 
 it('finds 250 queued events with one scan, and stops them after an interruption', async () => {
-  const shop = openWiredShop()
-  shop.fix()
-  await shop.order(['first'])
+  const shop = await openWorkingShop()
   const ids = []
   for (let n = 0; n < 250; n++) ids.push(await shop.write({ key: String(n) }))
   await shop.relayPending()
@@ -240,9 +238,7 @@ it('discards a dead letter that exists only in the DLQ', async () => {
 describe('finding the events of a list', () => {
   /** The consumer knows its handler, and three events wait in the outbox. */
   async function openPending() {
-    const shop = openWiredShop()
-    shop.fix()
-    await shop.order(['first'])
+    const shop = await openWorkingShop()
     const ids = [
       await shop.write({ key: 'a' }),
       await shop.write({ key: 'b' }),
@@ -287,9 +283,7 @@ describe('finding the events of a list', () => {
   })
 
   it('reaches a second consumer if the ledger row of the first does not name its event', async () => {
-    const shop = openWiredShop({ consumers: ['c', 'd'] })
-    shop.fix()
-    await shop.order(['first'])
+    const shop = await openWorkingShop({ consumers: ['c', 'd'] })
     const id = await shop.write({ key: 'a' })
     await shop.relayPending()
     const before = await stop(shop.system, [id], { handler: 'c/pay' })

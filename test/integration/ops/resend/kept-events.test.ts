@@ -14,7 +14,7 @@ import { DAY, HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, followedBy, nth, refused } from '../../../support/faults/wire.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../support/setups/aging-shop.ts'
 import { suggestedIn, typeIn } from '../../../support/setups/wired-cli.ts'
-import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, openWorkingShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 import { upTo } from '../../../support/up-to.ts'
 
 const REPAIR = 'verify --after-seconds 0 --repair'
@@ -24,9 +24,8 @@ const REPAIRING = { afterSeconds: 0, repair: ANN, onEstimate: () => true }
 
 /** A shop whose handlers are not `replayable`, and have run once. */
 async function openShop(options: Parameters<typeof openWiredShop>[0] = {}): Promise<WiredShop> {
-  const shop = openWiredShop({ ...options, handler: { replayable: false, ...options.handler } })
-  shop.fix()
-  await shop.write({ source: 'setup' })
+  const handler = { replayable: false, ...options.handler }
+  const shop = await openWorkingShop({ ...options, handler }, { source: 'setup' })
   await shop.run(HOUR)
   shop.done.length = 0
   return shop

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { replay, verify } from '../../../../src/ops/index.ts'
 import { DAY, HOUR } from '../../../support/durations.ts'
-import { ANN, openWiredShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWiredShop, openWorkingShop, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const CHECK = { afterSeconds: 0, onEstimate: () => true }
 
@@ -55,9 +55,7 @@ it.each([
   ['has run before', true],
   ['first runs with the replay', false],
 ])('control: a purged event that was replayed to one handler is reported for another that %s', async (_, hasRun) => {
-  const shop = openWiredShop({ names: ['index'] })
-  shop.fix()
-  await shop.order(['first'])
+  const shop = await openWorkingShop({ names: ['index'] })
   await shop.run(HOUR)
   shop.deploy({ names: ['index', 'mail'] })
   if (hasRun) await shop.order(['second'])

@@ -6,7 +6,7 @@ import { itemSize } from '../../../../src/transaction/check-transaction.ts'
 import { HOUR, MINUTE } from '../../../support/durations.ts'
 import { asks, refused } from '../../../support/faults/wire.ts'
 import { otherDestination, passDays, sweep } from '../../../support/setups/aging-shop.ts'
-import { ANN, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, openWorkingShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 /** Runs the verifier once a day, and returns how many lost events it reports on the last one. */
 async function verifyDaily(shop: WiredShop, days: number, system: OutboxSystem = shop.system): Promise<number> {
@@ -18,19 +18,11 @@ async function verifyDaily(shop: WiredShop, days: number, system: OutboxSystem =
   return unaccounted
 }
 
-/** A shop whose handler has run once. */
-async function openShop(options: Parameters<typeof openWiredShop>[0] = {}): Promise<WiredShop> {
-  const shop = openWiredShop(options)
-  shop.fix()
-  await shop.order(['first'])
-  return shop
-}
-
 const lookUpsOf = ({ operator }: WiredShop, id: string): number =>
   operator.requests.filter(({ text }) => text.includes(id)).length
 
 it.each([1, 23])('a row of 1 KB that is sent %i hours after a scan takes at most 4 read units', async (hours) => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await verifyDaily(shop, 1)
   shop.skip(hours * HOUR)
   const id = await shop.write({ key: 'k', data: 'x'.repeat(550) })
@@ -49,7 +41,7 @@ it.each([1, 23])('a row of 1 KB that is sent %i hours after a scan takes at most
 })
 
 it('`verify` still looks up the events that the verifier leaves out', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await verifyDaily(shop, 10)
   expect(await verify(shop.system, { onEstimate: () => true })).toMatchObject({ ok: true, checked: 1 })
 })
@@ -80,7 +72,7 @@ const QUEUED_ON_DAY_10: Record<string, (shop: WiredShop) => Promise<unknown>> = 
 }
 
 it.each(Object.entries(QUEUED_ON_DAY_10))('the verifier finds %s that is purged on day 10', async (_, play) => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await play(shop)
   shop.queue.purge()
   expect(await verifyDaily(shop, 1)).toBe(1)
@@ -88,7 +80,7 @@ it.each(Object.entries(QUEUED_ON_DAY_10))('the verifier finds %s that is purged 
 })
 
 it.each(Object.entries(QUEUED_ON_DAY_10))('the verifier does not report %s that runs on day 10', async (_, play) => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await play(shop)
   await shop.run(HOUR)
   expect(await verifyDaily(shop, 2)).toBe(0)
@@ -105,7 +97,7 @@ async function loseRetry(shop: WiredShop): Promise<string> {
 }
 
 it('the verifier finds the lost retry of a new event without looking up older events', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   const old = await shop.write({ key: 'old' })
   await shop.run()
   await verifyDaily(shop, 7)
@@ -119,7 +111,7 @@ it('the verifier finds the lost retry of a new event without looking up older ev
 it.each([true, false])(
   'later events are looked up for days only until a lost retry is accepted: %s',
   async (accepts) => {
-    const shop = await openShop()
+    const shop = await openWorkingShop()
     await loseRetry(shop)
     const later = await shop.write({ key: 'later' })
     await shop.run()
@@ -134,7 +126,7 @@ it.each([true, false])(
 )
 
 it('the verifier finds a replayed event of four days ago, whose run has crashed before a purge', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   expect(await verifyDaily(shop, 4)).toBe(0)
   shop.handle = async () => shop.crash()
   await replay(shop.direct, { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, ...ANN })
@@ -145,7 +137,7 @@ it('the verifier finds a replayed event of four days ago, whose run has crashed 
 })
 
 it('the verifier does not report a paused event whose group was blocked until just before the pause', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   shop.handle = () => Promise.reject(retryLater({ seconds: 2 * 86_400 }))
   await shop.order(['slow'], 'g')
   shop.skip(HOUR)
@@ -167,7 +159,7 @@ async function lose(shop: WiredShop): Promise<string> {
 }
 
 it('the verifier finds an old loss once IAM no longer denies its look-up', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   const id = await lose(shop)
   const end = shop.operator.always(asks('Query', id), refused('AccessDeniedException'))
   expect(await verifyDaily(shop, 10)).toBe(0)
@@ -176,14 +168,14 @@ it('the verifier finds an old loss once IAM no longer denies its look-up', async
 })
 
 it('the verifier finds an old loss of a consumer that it did not know before', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await lose(shop)
   expect(await verifyDaily(shop, 10, { ...shop.system, consumers: [] })).toBe(0)
   expect(await verifyDaily(shop, 1)).toBe(1)
 })
 
 it('the verifier finds an old loss of a consumer that it did not know in the middle of a scan', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   await lose(shop)
   await passDays(shop, 10)
   await runVerifier(shop.system, { until: shop.clock.now(), queueUrls: [] })
@@ -192,7 +184,7 @@ it('the verifier finds an old loss of a consumer that it did not know in the mid
 })
 
 it('the verifier finds an old event that a handler has missed, once its long canary is rolled back', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   shop.skip(HOUR)
   shop.deploy({ names: ['pay', 'mail'] })
   await shop.order(['both'])
@@ -207,7 +199,7 @@ it('the verifier finds an old event that a handler has missed, once its long can
 })
 
 it('the verifier finds an old event that a rollback has routed past the consumer, once the route is back', async () => {
-  const shop = await openShop()
+  const shop = await openWorkingShop()
   shop.skip(HOUR)
   shop.deploy({ names: ['pay', 'mail'] })
   await shop.order(['both'])

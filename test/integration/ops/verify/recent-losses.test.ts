@@ -15,15 +15,13 @@ import {
   startLossySystem,
   startSystemWithVerifier,
 } from '../../../support/setups/lossy-system.ts'
-import { ANN, contains, fail, openWiredShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
+import { ANN, contains, fail, openWorkingShop, WHY, type WiredShop } from '../../../support/setups/wired-shop.ts'
 
 const WARNING = expect.stringContaining('c has not finished 6 recent events, but its queue has 0 messages.')
 
 /** A consumer that has run once, and has six events of two groups in its queue. */
-async function open(options: Parameters<typeof openWiredShop>[0] = {}) {
-  const shop = openWiredShop(options)
-  shop.fix()
-  await shop.order(['first'])
+async function open(options: Parameters<typeof openWorkingShop>[0] = {}) {
+  const shop = await openWorkingShop(options)
   for (let n = 0; n < 6; n++) await shop.write({ key: String(n), group: `g${n % 2}` })
   await shop.relayPending()
   shop.skip(6 * MINUTE)

@@ -6,18 +6,12 @@ import { DAY } from '../../../../support/durations.ts'
 import { asks, refused } from '../../../../support/faults/wire.ts'
 import { REGION } from '../../../../support/outbox-rows.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../../support/setups/aging-shop.ts'
-import { ANN, openWiredShop, type WiredShop } from '../../../../support/setups/wired-shop.ts'
+import { ANN, openWorkingShop, type WiredShop } from '../../../../support/setups/wired-shop.ts'
 
 const start = ({ system }: WiredShop, more: Partial<ReplayOptions> = {}) =>
   replay(system, { source: 'shop', handlers: ['c/pay'], dryRun: true, onEstimate: () => true, ...ANN, ...more })
 
-async function openShop(): Promise<WiredShop> {
-  const shop = openWiredShop()
-  shop.fix()
-  await shop.write({ source: 'setup' })
-  await shop.run()
-  return shop
-}
+const openShop = (): Promise<WiredShop> => openWorkingShop({}, { source: 'setup' })
 
 describe('on a global table, `replay`', () => {
   const FAR = 'ap-south-1'
