@@ -6,6 +6,11 @@ import type { OutboxSystem } from '../../src/ops/system.ts'
 
 export type Ran = { readonly code: number; readonly out: string; readonly err: string }
 
+/** `words` is all that a command has printed, without line breaks and the borders between cells. */
+export type Typed = Ran & { readonly words: string }
+
+export const withWords = (ran: Ran): Typed => ({ ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') })
+
 /** For a test that calls a part of the CLI directly. Its clients would otherwise use the last command's profile, proxy and signal. */
 export function resetCommand(): void {
   const io: Pick<Io, 'env' | 'signal' | 'err'> = { env: {}, signal: new AbortController().signal, err: () => {} }

@@ -1,10 +1,11 @@
-import { DescribeTableCommand, DynamoDBClient, PutItemCommand } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { MINUTE } from '../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { enlargeAll } from '../../support/setups/large-table.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
@@ -37,9 +38,9 @@ async function openShop() {
   await world.run()
   runs.length = 0
   const cli = async (...args: readonly string[]) => {
-    const { code, out, err } = await runCommand(['discard', '--reason', 'test', ...args, ...world.where])
+    const { code, out, words } = await world.type('discard --reason test', ...args)
     const json = args.includes('--json') && out !== '' ? JSON.parse(out) : undefined
-    return { code, json, words: (out + err).replace(/\s+/g, ' ') }
+    return { code, json, words }
   }
   return {
     ...world,
@@ -54,16 +55,6 @@ async function openShop() {
     },
     ran: () => world.run().then(() => runs.toSorted()),
   }
-}
-
-/** Makes the CLI see an outbox table of 1 GB. */
-function enlargeTable(): void {
-  const { send } = DynamoDBClient.prototype
-  const spy = vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: unknown, ...args) {
-    if (args[0] instanceof DescribeTableCommand) return Promise.resolve({ Table: { TableSizeBytes: 2 ** 30 } })
-    return Reflect.apply(send, this, args)
-  })
-  onTestFinished(() => spy.mockRestore())
 }
 
 describe('`discard --related` with a list', () => {
@@ -137,7 +128,7 @@ describe('`discard --related` with a list', () => {
 
   it('with `--handler`, leaves the events to the other handlers, and ignores what those have handled', async () => {
     const shop = await openShop()
-    await runCommand(['pause', 'mail/send', '--yes', ...shop.where])
+    await shop.type('pause mail/send --yes')
     shop.skip(MINUTE)
     const ids = await shop.queued('a', 'b', 'c')
     expect(await shop.ran()).toEqual(['pay a', 'pay b', 'pay c'])
@@ -146,7 +137,7 @@ describe('`discard --related` with a list', () => {
     const { code, json } = await shop.stop(...ids, ...more, '--handler', 'mail/send')
     expect({ code, ...json }).toMatchObject({ code: EXIT.ok, rows: 4, spared: { 'shop/pay': { 'not started': 1 } } })
     expect(json.handled).toBeUndefined()
-    await runCommand(['resume', 'mail/send', '--yes', ...shop.where])
+    await shop.type('resume mail/send --yes')
     await shop.run(10 * MINUTE)
     expect(await shop.ran()).toEqual(['pay a', 'pay b', 'pay c', 'pay d'])
   })
@@ -157,7 +148,7 @@ describe('`discard --related` with a list', () => {
     await shop.run()
     const ids = await shop.queued('a', 'b')
     const later = await shop.write({ key: 'later', deliverAt: new Date(Date.now() + 60 * MINUTE) })
-    enlargeTable()
+    enlargeAll()
     const before = await shop.scan(shop.ledger.tableName)
     for (const list of [[dead, later, ...ids], ids])
       expect(await shop.stop(...list)).toMatchObject({
@@ -295,7 +286,7 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
     const [id] = await shop.queued('a')
     await shop.run()
     shop.skip(MINUTE)
-    await runCommand(['replay', id, '--handler', 'shop/pay', '--force', '--yes', ...shop.where])
+    await shop.type(`replay ${id} --handler shop/pay --force --yes`)
 
     const { code, words } = await shop.cli(flag, id, '--yes')
     expect(code).toBe(EXIT.ok)
@@ -345,7 +336,7 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
     await expectOnlySeparator(EXIT.incomplete, joined)
     await expectOnlySeparator(EXIT.refused, flag, joined)
     await expectOnlySeparator(EXIT.refused, flag, joined, c)
-    enlargeTable()
+    enlargeAll()
     await expectOnlySeparator(EXIT.refused, flag, joined)
     await expectOnlySeparator(EXIT.refused, flag, joined, c, c)
 
@@ -399,7 +390,7 @@ describe('`discard --unfinished`', () => {
 
   it('does not warn that another handler still has an event, and writes follow-up events', async () => {
     const shop = await openShop()
-    await runCommand(['pause', 'mail/send', '--yes', ...shop.where])
+    await shop.type('pause mail/send --yes')
     shop.skip(MINUTE)
     const begun = await shop.write({ key: 'begun', data: 'timer' })
     await shop.run()
@@ -411,7 +402,7 @@ describe('`discard --unfinished`', () => {
     expect(words).toContain('2 rows discarded')
     expect(words).not.toMatch(/!|effect/)
 
-    await runCommand(['resume', 'mail/send', '--yes', ...shop.where])
+    await shop.type('resume mail/send --yes')
     await shop.run(10 * MINUTE)
     expect(await shop.ran()).toEqual(['pay a', 'pay begun'])
   })

@@ -11,6 +11,7 @@ import { LambdaClient, UpdateEventSourceMappingCommand } from '@aws-sdk/client-l
 import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { PACKAGE_VERSION } from '../../../src/base/version.ts'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
 import { runCli } from '../../../src/cli/run-cli.ts'
@@ -46,12 +47,21 @@ afterEach(() => {
   vi.unstubAllEnvs()
 })
 
+const { sleep } = systemClock
+
 /**
- * Starts a fake of Lambda's management API. Like AWS, it throttles the 16th request within a second. All functions read
- * the same queue.
+ * Starts a fake of Lambda's management API. All functions read the same queue. The CLI does not wait between its
+ * requests, unless the test calls `limitRate`.
  */
 async function serveLambda() {
+  let isLimited = false
+  const pauses = vi.spyOn(systemClock, 'sleep').mockImplementation((ms, signal) => sleep(signal ? ms : 0, signal))
   const lambda = {
+    /** From now on, it throttles the 16th request within a second, as AWS does. */
+    limitRate: (): void => {
+      isLimited = true
+      pauses.mockRestore()
+    },
     accepted: [] as number[],
     refused: 0,
     disabled: new Set<string>(),
@@ -98,7 +108,7 @@ async function serveLambda() {
   const server = createServer((request, response) => {
     const now = sent.shift() ?? expect.fail('the request was not noted')
     request.resume()
-    if (lambda.accepted.filter((at) => at > now - 1000).length >= 15) {
+    if (isLimited && lambda.accepted.filter((at) => at > now - 1000).length >= 15) {
       lambda.refused += 1
       response.writeHead(429, { 'x-amzn-errortype': 'TooManyRequestsException' }).end('{"message":"Rate exceeded"}')
       return
@@ -614,6 +624,7 @@ it('`doctor --strict` passes even if a consumer runs a different package version
 
 it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit", async () => {
   const { lambda } = await deploy(25)
+  lambda.limitRate()
   lambda.disabled.add('function-24')
   const { code, out } = await doctor('--json')
   expect(code).toEqual(EXIT.incomplete)
@@ -638,6 +649,7 @@ it("`doctor --fix` corrects a consumer's disabled mapping, but only prints the c
 
 it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {
   const { lambda, consumers } = await deploy(5)
+  lambda.limitRate()
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
   expect(lambda.refused).toEqual(0)
   expect(lambda.accepted.length).toEqual(30)

@@ -26,10 +26,7 @@ async function openBacklog() {
   const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'spring' })
   await world.run(3 * MINUTE)
-  return async (line: string) => {
-    const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
-    return { code, words: (out + err).replace(/[\s│]+/g, ' ') }
-  }
+  return world.type
 }
 
 it("`list` shows a failed event's error while a rate limit delays the retry", async () => {
@@ -61,12 +58,12 @@ it('`discard --related` exits with 1 when a DynamoDB write is denied', async () 
   vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`)
 
   const line = 'discard shop spring --related --reason test --yes'
-  expect(await type(line)).toEqual({
+  expect(await type(line)).toMatchObject({
     code: 1,
     words: expect.stringMatching(/permission is missing.* might still be running/),
   })
   mayWrite = true
-  expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })
+  expect(await type(line)).toMatchObject({ code: 0, words: expect.stringContaining('4 rows discarded') })
 })
 
 it('`discard --related` warns about a scheduled follow-up event that has no known handler', async () => {
@@ -75,8 +72,7 @@ it('`discard --related` warns about a scheduled follow-up event that has no know
   const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'spring' })
   await world.run()
-  const line = 'discard shop spring --related --reason test --yes'
-  const { code, out } = await runCommand([...line.split(' '), ...world.where])
+  const { code, out } = await world.type('discard shop spring --related --reason test --yes')
   expect(code).toEqual(0)
   expect(out).toEqual(expect.stringContaining('1 unfinished event has no known handler'))
 })

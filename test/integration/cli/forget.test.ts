@@ -6,6 +6,7 @@ import { EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY, MINUTE } from '../../support/durations.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
+import { typeIn } from '../../support/setups/wired-cli.ts'
 import { openWiredShop, WHY } from '../../support/setups/wired-shop.ts'
 
 let engine: TestDynamo
@@ -17,17 +18,17 @@ afterAll(() => engine.stop())
 it('`forget --related` warns before erasing a follow-up event that is a dead letter', async () => {
   const effect = (type: string, key: string) => ({ source: 'shop', type, key, data: {} })
   const mails = Array.from({ length: 30 }, (_, n) => effect('mail', `mail-${n}`))
-  const later = { ...effect('mail', 'reminder'), deliverAt: Date.now() + DAY }
+  const world = openWiredShop({ consumers: ['shop'] })
+  const later = { ...effect('mail', 'reminder'), deliverAt: world.clock.now() + DAY }
   const handlers = [
     on('order.placed', 'cancel', (_, ctx) => ctx.commit([], { events: [...mails, later, effect('refund', 'r-1')] })),
     on('mail', 'mail', () => {}),
     on('refund', 'refund', () => Promise.reject(permanentError('the bank is closed'))),
   ]
-  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
+  world.deploy({ handlers })
   await world.write({ key: 'k' })
   await world.run(MINUTE)
-  const forget = (...more: string[]) =>
-    runCommand(['forget', 'shop', 'k', '--related', '--undelivered', ...world.where, ...more])
+  const forget = (...more: string[]) => typeIn(world, ['forget', 'shop', 'k', '--related', '--undelivered', ...more])
   const counts =
     /outbox: 32 relayed, 1 scheduled\n {2}shop\/cancel: 1 handled\n {2}shop\/mail: 30 handled\n {2}shop\/refund: 1 dead\n/
 
@@ -58,8 +59,8 @@ async function openQueuedMails() {
     on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
     on('mail', 'send', ({ key }) => void sent.push(key)),
   ]
-  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
-  const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out
+  const world = openWiredShop({ consumers: ['shop'], handlers })
+  const type = async (line: string) => (await typeIn(world, line)).out
   await type('pause shop/send --reason test --yes')
   const id = await world.write({ key: 'spring' })
   await world.run()

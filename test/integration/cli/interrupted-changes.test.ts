@@ -2,12 +2,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { SendMessageBatchCommand } from '@aws-sdk/client-sqs'
-import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
+import { currentDeadline } from '../../../src/cli/client-settings.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, readStatus, verify } from '../../../src/ops/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { EXIT, runCommand } from '../../support/command-line.ts'
+import { EXIT, type Ran, runCommand } from '../../support/command-line.ts'
 import { type Fate, openGate } from '../../support/faults/slow-aws.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
@@ -258,6 +259,18 @@ describe('after an error', () => {
   })
 })
 
+/** Runs a command in this process, which is much cheaper. Its time passes only with `vi.advanceTimersByTime`. */
+async function runWithManualTicks(argv: readonly string[], signal: AbortSignal): Promise<Ran> {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+  try {
+    return await runCommand(argv, {}, signal)
+  } finally {
+    // As at the end of the process, no work may continue in the background.
+    currentDeadline()?.close()
+    vi.useRealTimers()
+  }
+}
+
 /** Each command, and what it has changed once it is complete. Before, one event is lost, and `shop/other` is paused. */
 const CHANGES: [string, { runs?: string[]; pauses?: string[]; lost?: number }][] = [
   ['redrive --all', { runs: ['dead-0', 'next-0'] }],
@@ -282,14 +295,14 @@ describe.for(CHANGES)('`%s`', ([line, expected]) => {
     await relayPending()
     queue.purge()
     await runCommand(argv('pause shop/other'))
-    const cli = start(argv(line))
-    gate.decide = async (action) => {
-      if (cli.isInterrupted() || !point.test(action)) return 'answered'
-      await cli.interrupt()
-      await cli.pass(fate === 'silent' ? 3000 : 2500)
+    const interrupt = new AbortController()
+    gate.decide = (action) => {
+      if (interrupt.signal.aborted || !point.test(action)) return 'answered'
+      interrupt.abort()
+      vi.advanceTimersByTime(fate === 'silent' ? 3000 : 2500)
       return fate
     }
-    const { code, out, err } = await cli.ended
+    const { code, out, err } = await runWithManualTicks(argv(line), interrupt.signal)
     expect(code).toBe(EXIT.interrupted)
     if (/stopped before|not complete/i.test(out + err)) await runCommand(argv(line))
     expect(await run()).toEqual(expected.runs ?? [])

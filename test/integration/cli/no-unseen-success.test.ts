@@ -33,16 +33,12 @@ async function openShop() {
     { replayable: true },
   )
   const world = await startSystemWithCli(engine.client, { shop: { handlers: [pay] } })
-  const type = async (line: string) => {
-    const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
-    return { code, out, said: (out + err).replace(/\s+/g, ' ') }
-  }
   const order = async (data: string, group?: string) => {
     const id = await world.write({ data, group })
     await world.run()
     return id
   }
-  return { ...world, type, order }
+  return { ...world, order }
 }
 
 /** Fails the requests of all clients whose action and input match. Returns a function that ends this. */
@@ -70,8 +66,8 @@ describe('`forget`, if a handler has set a timer with the data', () => {
     await order('address', 'customer-9')
 
     for (const line of [LINE, LINE]) {
-      const { code, said } = await type(line)
-      expect([code, said]).toEqual([EXIT.incomplete, expect.stringContaining('Add --related --undelivered')])
+      const { code, words } = await type(line)
+      expect([code, words]).toEqual([EXIT.incomplete, expect.stringContaining('Add --related --undelivered')])
     }
     expect((await type(`${LINE} --related --undelivered`)).code).toBe(EXIT.ok)
     expect((await type(LINE)).code).toBe(EXIT.ok)
@@ -109,7 +105,7 @@ describe('if a ledger cannot be listed', () => {
 
     const allow = refuse(request, error)
     for (const line of LINES)
-      expect(await type(line), line).toMatchObject({ code: EXIT.incomplete, said: expect.stringMatching(cause) })
+      expect(await type(line), line).toMatchObject({ code: EXIT.incomplete, words: expect.stringMatching(cause) })
     expect(await unread()).toMatchObject([{ text: expect.stringMatching(cause) }])
 
     allow()
@@ -143,7 +139,7 @@ describe('a command that changes data refuses if a read is denied', () => {
     const before = await scan(ledger.tableName)
 
     const allow = refuse(request)
-    expect(await type(line)).toMatchObject({ code: EXIT.refused, said: expect.stringContaining(permission) })
+    expect(await type(line)).toMatchObject({ code: EXIT.refused, words: expect.stringContaining(permission) })
     allow()
     expect(await scan(ledger.tableName)).toEqual(before)
     expect(queue.receive(1)).toEqual([])
@@ -155,13 +151,13 @@ describe('a command that changes data refuses if a read is denied', () => {
     const line = `forget ${await order('fail')} --yes`
 
     const allowLedger = refuse(/^Query.*"shop-/)
-    expect(await type(line)).toMatchObject({ code: EXIT.refused, said: expect.not.stringContaining('halfway') })
+    expect(await type(line)).toMatchObject({ code: EXIT.refused, words: expect.not.stringContaining('halfway') })
     allowLedger()
 
     const allowQueue = refuse(/^ReceiveMessage/)
     expect(await type(line)).toMatchObject({
       code: EXIT.refused,
-      said: expect.stringMatching(/stopped halfway.* sqs:ReceiveMessage/),
+      words: expect.stringMatching(/stopped halfway.* sqs:ReceiveMessage/),
     })
     allowQueue()
     expect(await search('fail')).toHaveLength(1)
@@ -273,9 +269,9 @@ it('`replay` says if its period reaches past what the outbox table keeps', async
   onTestFinished(() => now.mockRestore())
   for (const flags of ['--yes', '--scan', '--missing --yes']) {
     const line = `replay --source shop --handler shop/pay ${flags} --from`
-    const { code, said } = await type(`${line} 26d`)
-    expect([code, said], flags).toEqual([EXIT.incomplete, expect.stringContaining('Not checked: events')])
-    expect(said).not.toContain('Run the command again')
+    const { code, words } = await type(`${line} 26d`)
+    expect([code, words], flags).toEqual([EXIT.incomplete, expect.stringContaining('Not checked: events')])
+    expect(words).not.toContain('Run the command again')
     expect((await type(`${line} 21d`)).code, flags).toBe(EXIT.ok)
   }
 })

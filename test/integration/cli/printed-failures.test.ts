@@ -4,21 +4,15 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { DynamoDBClient, GetItemCommand } from '@aws-sdk/client-dynamodb'
 import * as v from 'valibot'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { OUT_OF_TIME } from '../../../src/base/stored-texts.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { failureKind } from '../../../src/ops/failure-kind.ts'
-import { EXIT, runCommand } from '../../support/command-line.ts'
+import { EXIT } from '../../support/command-line.ts'
 import { freePort } from '../../support/free-port.ts'
-import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
-
-let engine: TestDynamo
-beforeAll(async () => {
-  engine = await startDynamo()
-})
-afterAll(() => engine.stop())
+import { typeIn } from '../../support/setups/wired-cli.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const TABLE_ARN = 'arn:aws:dynamodb:eu-central-1:111111111111:table/invoices'
 
@@ -69,14 +63,14 @@ async function openShop(failures: Record<string, (key: string) => unknown>, keys
   const handlers = Object.entries(failures).map(([name, fail]) =>
     on('order.placed', name, async ({ key = '' }) => void (await fail(key)), { maxAttempts: 1 }),
   )
-  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
+  const world = openWiredShop({ consumers: ['shop'], handlers })
   const ids = []
   for (const key of keys) {
     ids.push(await world.write({ key }))
     await world.run(1000)
   }
 
-  const cli = (...args: string[]) => runCommand([...args, ...world.where])
+  const cli = (...args: string[]) => typeIn(world, args)
   const selected = async (failure: string, command = 'redrive') => {
     const { out } = await cli(command, '--failure', failure, '--reason', 'test', '--json')
     return JSON.parse(out).outcomes.map(({ handler, key }: Record<string, string>) => `${handler} ${key}`)

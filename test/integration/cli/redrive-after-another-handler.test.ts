@@ -1,14 +1,10 @@
-import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
-import { runCommand } from '../../support/command-line.ts'
-import { startDynamo } from '../../support/services/dynamo.ts'
 import { CONTINUE } from '../../support/setups/grouped-shop.ts'
-import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
+import { typeIn } from '../../support/setups/wired-cli.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 import { upTo } from '../../support/up-to.ts'
-
-const dynamo = await startDynamo()
-afterAll(dynamo.stop)
 
 const WARNING = 'hotel/charge can run after hotel/refund has handled a later event of group guest-0 of shop'
 
@@ -18,7 +14,7 @@ async function openHotel(guests: number) {
     on('booked', 'charge', () => Promise.reject(permanentError('no')), CONTINUE),
     on('cancelled', 'refund', () => {}),
   ]
-  const world = await startSystemWithCli(dynamo.client, { hotel: { handlers } })
+  const world = openWiredShop({ consumers: ['hotel'], handlers })
   await world.write({ type: 'booked', group: 'stayer' })
   for (let n = 0; n < guests; n += 1)
     for (const type of ['booked', 'cancelled']) await world.write({ type, group: `guest-${n}` })
@@ -27,9 +23,9 @@ async function openHotel(guests: number) {
 }
 
 it('`redrive` names 20 groups in which another handler is ahead, and all of them in JSON', async () => {
-  const { where } = await openHotel(23)
+  const world = await openHotel(23)
   const type = async (line: string) => {
-    const { code, out } = await runCommand([...line.split(' '), ...where])
+    const { code, out } = await typeIn(world, line)
     expect(code).toBe(0)
     return out.replace(/\s+/g, ' ')
   }
@@ -49,7 +45,7 @@ it.each(['cancelled', 'booked'])(
   'a named `replay` names 20 groups with a later `%s`, and all in JSON',
   async (later) => {
     const handlers = [on('booked', 'charge', () => {}), on('cancelled', 'refund', () => {})]
-    const world = await startSystemWithCli(dynamo.client, { hotel: { handlers } })
+    const world = openWiredShop({ consumers: ['hotel'], handlers })
     const keys = upTo(23)
     for (const key of keys) {
       await world.write({ type: 'booked', key: `${key}`, group: `guest-${key}` })
@@ -58,17 +54,8 @@ it.each(['cancelled', 'booked'])(
     await world.run()
     const type = async (count: number, ...flags: string[]) => {
       const names = keys.slice(0, count).map(String)
-      const { out, err } = await runCommand([
-        'replay',
-        'shop',
-        ...names,
-        '--handler=hotel/charge',
-        '--force',
-        ...flags,
-        ...world.where,
-      ])
-      const text = (out + err).replace(/\s+/g, ' ')
-      const lists = text.matchAll(/(?:later events in|later event of) ((?:group \S+ of shop(?:, )?)+)([^.]*)/g)
+      const { words } = await typeIn(world, ['replay', 'shop', ...names, '--handler=hotel/charge', '--force', ...flags])
+      const lists = words.matchAll(/(?:later events in|later event of) ((?:group \S+ of shop(?:, )?)+)([^.]*)/g)
       return Array.from(lists, ([, groups = '', more]) => `${groups.split(', ').length}${more}`)
     }
 

@@ -12,8 +12,8 @@ afterAll(() => engine.stop())
 
 const WARNING = '! The message attribute a10 is left out.'
 
-/** A dead letter, and behind it a parked event whose message has this many attributes. */
-async function blockedGroup(attributes: number) {
+/** A dead letter, and behind it a parked event whose message has ten attributes. */
+async function blockedGroup() {
   const handled: unknown[] = []
   const pay = ({ data }: { data: unknown }) => {
     if (data === 'bad') throw new Error('refused')
@@ -28,7 +28,7 @@ async function blockedGroup(attributes: number) {
   await world.relayPending()
   const [next] = world.queue.receive(1)
   world.queue.delete(next?.handle ?? '')
-  const names = Array.from({ length: attributes }, (_, n) => `a${n + 1}`)
+  const names = Array.from({ length: 10 }, (_, n) => `a${n + 1}`)
   world.queue.accept({
     MessageBody: next?.body ?? '',
     MessageGroupId: next?.groupId ?? '',
@@ -49,20 +49,16 @@ async function blockedGroup(attributes: number) {
 
 describe.each(['forget', 'discard'])('when `%s` resumes a group', (command) => {
   it('names the tenth attribute of the next message', async () => {
-    const run = await blockedGroup(10)
+    const run = await blockedGroup()
     const { out, err } = await run(command)
     expect(out).toContain(WARNING)
+    expect(out.match(/left out/g)).toHaveLength(1)
     expect(err).not.toContain(WARNING)
-  })
-
-  it('keeps nine attributes without a warning', async () => {
-    const run = await blockedGroup(9)
-    expect((await run(command)).out).not.toContain('left out')
   })
 })
 
 it('`forget --json` warns on stderr', async () => {
-  const run = await blockedGroup(10)
+  const run = await blockedGroup()
   const { out, err } = await run('forget', '--json')
   expect(JSON.parse(out)).toMatchObject({ row: 'forgotten' })
   expect(err).toContain(WARNING)

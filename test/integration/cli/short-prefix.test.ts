@@ -4,7 +4,7 @@ import { on } from '../../../src/consumer/index.ts'
 import type { NewEvent } from '../../../src/event/event.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/create-outbox.ts'
-import { EXIT, runCommand } from '../../support/command-line.ts'
+import { EXIT } from '../../support/command-line.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
@@ -23,7 +23,6 @@ async function openShop() {
   const tableName = world.system.outboxTable
   return {
     ...world,
-    cli: (line: string) => runCommand([...line.split(' '), ...world.where]),
     stored: async () => [await world.scan(tableName), await world.scan(world.ledger.tableName), world.queue.depth()],
     /** Writes an event whose id starts with `prefix`. */
     writeAs: async (prefix: string, event: Partial<NewEvent> = {}): Promise<void> => {
@@ -49,15 +48,18 @@ it.for<[string, string, Partial<NewEvent>, Partial<NewEvent>]>([
   const before = await shop.stored()
   for (const command of CHANGES) {
     const err = expect.stringContaining(`${name} is ambiguous`)
-    expect(await shop.cli(`${command} ${name} --reason test --yes`), command).toMatchObject({ code: EXIT.refused, err })
+    expect(await shop.type(`${command} ${name} --reason test --yes`), command).toMatchObject({
+      code: EXIT.refused,
+      err,
+    })
   }
   expect(await shop.stored()).toEqual(before)
 
-  const { code, out } = await shop.cli(`replay ${name} --handler shop/pay --force --scan --yes`)
+  const { code, out } = await shop.type(`replay ${name} --handler shop/pay --force --scan --yes`)
   expect(code).toEqual(EXIT.incomplete)
   expect(out).toEqual(expect.stringContaining('ambiguous'))
   expect(shop.queue.depth().visible).toBe(0)
-  expect((await shop.cli(`show ${name}`)).out).toContain(name.toLowerCase())
+  expect((await shop.type(`show ${name}`)).out).toContain(name.toLowerCase())
 })
 
 it('finds the key of an event that no handler has started', async () => {
@@ -66,7 +68,7 @@ it('finds the key of an event that no handler has started', async () => {
   await shop.run()
   await shop.write({ key: 'A12345', group: 'ann' })
   await shop.relayPending()
-  expect((await shop.cli('forget A12345 --yes')).err).toContain('is ambiguous')
+  expect((await shop.type('forget A12345 --yes')).err).toContain('is ambiguous')
 })
 
 it('other prefixes name their event', async () => {
@@ -80,7 +82,7 @@ it('other prefixes name their event', async () => {
   await shop.relayPending()
   await shop.writeAs('666666')
   for (const prefix of ['111111', '22222222', 'C33333', 'd44444', '555555', '666666'])
-    expect(await shop.cli(`forget ${prefix}`), prefix).toMatchObject({ code: EXIT.ok })
+    expect(await shop.type(`forget ${prefix}`), prefix).toMatchObject({ code: EXIT.ok })
 })
 
 it('the other names of a list still count', async () => {
@@ -89,7 +91,7 @@ it('the other names of a list still count', async () => {
   await shop.writeAs('222222')
   await shop.writeAs('c33333')
   await shop.run()
-  const { code, out, err } = await shop.cli('redrive 222222 111111 --yes --json')
+  const { code, out, err } = await shop.type('redrive 222222 111111 --yes --json')
   expect(code).toEqual(EXIT.incomplete)
   expect(JSON.parse(out).done).toEqual(1)
   expect(err).toContain('222222 is ambiguous')
@@ -107,12 +109,12 @@ it.each(['', ' --scan'])('redrive%s takes a number for a finished cause, unless 
   await shop.run()
   await shop.run()
   const refused = { code: EXIT.refused, err: expect.stringContaining('4829137 is ambiguous') }
-  expect(await shop.cli(`discard --cause 4829137 --reason test --yes${scan}`)).toMatchObject(refused)
-  const { code, out } = await shop.cli(`redrive --cause 4829137 --yes --json${scan}`)
+  expect(await shop.type(`discard --cause 4829137 --reason test --yes${scan}`)).toMatchObject(refused)
+  const { code, out } = await shop.type(`redrive --cause 4829137 --yes --json${scan}`)
   expect(code).toEqual(EXIT.ok)
   expect(JSON.parse(out).done).toEqual(1)
 
   await shop.write({ key: '4829137' })
   await shop.run()
-  expect(await shop.cli(`redrive --cause 4829137 --yes${scan}`)).toMatchObject(refused)
+  expect(await shop.type(`redrive --cause 4829137 --yes${scan}`)).toMatchObject(refused)
 })

@@ -1,18 +1,13 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
 import { permanentError } from '../../../src/base/errors.ts'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { discard, forget, listDeadLetters, listRetries, redrive, replay, showEvent } from '../../../src/ops/index.ts'
-import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
-import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
-
-let engine: TestDynamo
-beforeAll(async () => {
-  engine = await startDynamo()
-})
-afterAll(() => engine.stop())
+import { EXIT } from '../../support/command-line.ts'
+import { typeIn } from '../../support/setups/wired-cli.ts'
+import { openWiredShop } from '../../support/setups/wired-shop.ts'
 
 const GROUPS = ['a', 'b', 'c', 'c,d']
 /** No handler can take a type with a comma. */
@@ -35,14 +30,16 @@ async function openShop(fail?: () => Error) {
       { onDeadLetter: 'continue' },
     ),
   )
-  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
+  const world = openWiredShop({ consumers: ['shop'], handlers })
+  // The shop's own ids all begin with the same zeros.
+  Object.assign(world.clock, { id: systemClock.id })
   const ids: string[] = []
   for (const group of GROUPS) ids.push(await world.write({ type: typeOf(group), key: group, group }))
   await world.run()
   ran.length = 0
-  const type = async (line: string, ...more: readonly string[]) => {
-    const result = await runCommand([...line.split(' '), ...more, ...world.where])
-    return { ...result, said: (result.out + result.err).replaceAll(/\s+/g, ' ') }
+  const type = (line: string, ...more: readonly string[]) => {
+    world.skip(1000)
+    return typeIn(world, [...line.split(' '), ...more])
   }
   const json = async (line: string, ...more: readonly string[]) => JSON.parse((await type(line, ...more, '--json')).out)
   const dead = async () => (await listDeadLetters(world.system)).items.length
@@ -65,15 +62,12 @@ describe('repeatable filter flags such as --type and --group', () => {
     expect(await json(`${REPLAY} --group a --group c`)).toMatchObject({ replayed: 2 })
     expect(await json(`${REPLAY} --source other --group a`)).toMatchObject({ replayed: 2 })
     expect(await json(`${REPLAY} --source other --scan`)).toMatchObject({ replayed: 5 })
-    expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
+    expect((await type(`${REPLAY} --type a --type x --scan`)).words).toContain('Nothing matches --type x.')
   })
 
   it('`replay` recognizes a finished replay that was started from code with the same filters', async () => {
-    const { system, clock, json } = await openShop()
-    await replay(
-      { ...system, clock },
-      { force: true, source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' },
-    )
+    const { system, json } = await openShop()
+    await replay(system, { force: true, source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
   })
 
@@ -82,7 +76,7 @@ describe('repeatable filter flags such as --type and --group', () => {
     const selection = '--handler shop/one --handler shop/two --group a --group b --failure refused --failure other'
     expect(await json(`dead-letters ${selection}`)).toMatchObject({ total: 4 })
     expect(await json(`redrive ${selection}`)).toMatchObject({ planned: 4 })
-    expect((await type(`dead-letters ${selection}`)).said).toContain('Nothing matches --failure other.')
+    expect((await type(`dead-letters ${selection}`)).words).toContain('Nothing matches --failure other.')
     const first = await json(`dead-letters ${selection} --limit 3`)
     const second = await json(`dead-letters ${selection} --limit 3 --after ${first.next}`)
     const names = [...first.items, ...second.items].map(({ handler, group }) => `${handler} ${group}`)
@@ -91,9 +85,9 @@ describe('repeatable filter flags such as --type and --group', () => {
   })
 
   it('`list` shows events that match any of the values', async () => {
-    const { json, type, write, system } = await openShop(() => new Error('later'))
+    const { json, type, write, system, clock } = await openShop(() => new Error('later'))
     await write({ type: 'a' })
-    await write({ type: 'a', deliverAt: Date.now() + 3_600_000 })
+    await write({ type: 'a', deliverAt: clock.now() + 3_600_000 })
     const { rows, items } = await json(
       'list --state pending --state scheduled --state retrying --handler shop/one --handler shop/two',
     )
@@ -139,7 +133,7 @@ it('the CLI uses the last value when a single-value flag is repeated', async () 
   expect((await json('dead-letters --limit 1 --limit 2')).items).toHaveLength(2)
   expect(await json('show shop --key a --key b')).toMatchObject({ event: { key: 'b' } })
   const paused = await type('pause --handler shop/one --handler shop/two')
-  expect(paused.said).toMatch(/shop\/two would be paused.*Only the last one is used: shop\/two/)
+  expect(paused.words).toMatch(/shop\/two would be paused.*Only the last one is used: shop\/two/)
   const renamed = await json('redrive --handler shop/one --handler shop/two --as shop/new')
   expect(renamed.target.counts).toEqual({ 'shop/two': { dead: 4 } })
 })
@@ -151,9 +145,9 @@ describe('a comma in an argument', () => {
       [`${REPLAY} --group c,d`, '1 event would be replayed'],
       ['dead-letters --group c,d', '3 dead letters'],
     ] as const) {
-      const { said } = await type(line)
-      expect(said.includes(text)).toEqual(true)
-      expect(said.includes('comma')).toEqual(false)
+      const { words } = await type(line)
+      expect(words.includes(text)).toEqual(true)
+      expect(words.includes('comma')).toEqual(false)
     }
   })
 
@@ -177,23 +171,23 @@ describe('a comma in an argument', () => {
       [`show ${ids[0]} ${ids[1]}`, 'once for each'],
       [`redrive ${ids[0]},${ids[1]}`, 'put spaces between them'],
     ] as const)
-      expect((await type(line)).said, line).toContain(hint)
+      expect((await type(line)).words, line).toContain(hint)
   })
 
   it('is the only reason that is given for a missing id, like a semicolon', async () => {
     const { type, ids } = await openShop(refused)
     for (const command of ['show', 'forget', 'redrive'])
       for (const [separator, name] of Object.entries({ ',': 'comma', ';': 'semicolon' })) {
-        const { said } = await type(command, ids.slice(0, 2).join(separator))
-        expect(said).toContain(`A ${name} is part of`)
-        expect(said).not.toMatch(/expired|--scan|may be handled/)
+        const { words } = await type(command, ids.slice(0, 2).join(separator))
+        expect(words).toContain(`A ${name} is part of`)
+        expect(words).not.toMatch(/expired|--scan|may be handled/)
       }
   })
 })
 
 it.each(['redrive', 'discard --reason test'])('`%s` counts an event with three dead letters once', async (command) => {
   const { type } = await openShop(refused)
-  expect((await type(`${command} --group a`)).said).toMatch(/3 dead letters would be .* Types: 1 a\./)
+  expect((await type(`${command} --group a`)).words).toMatch(/3 dead letters would be .* Types: 1 a\./)
 })
 
 describe('a pasted event id', () => {
@@ -248,7 +242,7 @@ describe('a pasted event id', () => {
       'redrive --group',
       'dead-letters --group',
     ])
-      expect((await type(line, saved('menu/café'))).said, line).toContain('not valid UTF-8')
+      expect((await type(line, saved('menu/café'))).words, line).toContain('not valid UTF-8')
   })
 
   it('can come from a file with CRLF line endings and blank lines', async () => {
@@ -288,11 +282,11 @@ it('the CLI accepts event ids from a UTF-16 file written by PowerShell', async (
   const { ids, json, type } = await openShop(refused)
   const cat = (text: string): string => Buffer.from(`\uFEFF${text}\r`, 'utf16le').toString().replaceAll('\0', '')
   expect(await json('redrive', cat(ids.slice(0, 3).join('\r\n')), '--yes')).toMatchObject({ done: 9 })
-  expect((await type('show shop', cat('a'))).said).toContain('save that as UTF-8')
+  expect((await type('show shop', cat('a'))).words).toContain('save that as UTF-8')
 })
 
 it('`pause` prints a start time only once the handler is paused', async () => {
   const { type } = await openShop(refused)
-  expect((await type('pause shop/one --by ann')).said).toContain('shop/one would be paused by ann.')
-  expect((await type('pause shop/one --by ann --yes')).said).toContain('shop/one is paused by ann since')
+  expect((await type('pause shop/one --by ann')).words).toContain('shop/one would be paused by ann.')
+  expect((await type('pause shop/one --by ann --yes')).words).toContain('shop/one is paused by ann since')
 })

@@ -2,7 +2,6 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import {
   CreateTableCommand,
   DeleteItemCommand,
-  DescribeTableCommand,
   DynamoDBClient,
   PutItemCommand,
   ScanCommand,
@@ -17,6 +16,7 @@ import { EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
 import { startDynamo, type TestDynamo } from '../../support/services/dynamo.ts'
+import { enlargeAll } from '../../support/setups/large-table.ts'
 import { startSystemWithCli } from '../../support/setups/system-with-cli.ts'
 
 let engine: TestDynamo
@@ -40,11 +40,6 @@ function intercept(answer: (command: unknown) => Promise<unknown> | false): void
   })
   onTestFinished(() => spy.mockRestore())
 }
-
-const growOutbox = () =>
-  intercept(
-    (command) => command instanceof DescribeTableCommand && Promise.resolve({ Table: { TableSizeBytes: 40e6 } }),
-  )
 
 describe('with --outbox-table but no consumer', () => {
   const NOT_CHECKED = `Not checked: ${NO_LEDGER}.`
@@ -134,7 +129,7 @@ describe('with --outbox-table but no consumer', () => {
 
   it('an event that only a ledger has is not just called unknown', async () => {
     const { id, where, onlyTable } = await openShop()
-    growOutbox()
+    enlargeAll()
     for (const line of [`redrive ${id.slice(0, 8)}`, `show ${id}`, `discard ${id} --related --reason test`]) {
       expect(await type(line, onlyTable), line).toMatchObject({
         code: EXIT.refused,
@@ -307,7 +302,7 @@ describe('on day 9, when the outbox row of an event has expired', () => {
     ['--unfinished', false],
   ])('`discard %s` advises --scan for a source and a key (large outbox: %s)', async (flag, hasLargeOutbox) => {
     const { type } = await openShop({ isLarge: true })
-    if (hasLargeOutbox) growOutbox()
+    if (hasLargeOutbox) enlargeAll()
     const line = `discard shop order/17 ${flag} --reason test`
 
     const { code, said } = await type(line)

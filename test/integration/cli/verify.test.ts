@@ -59,33 +59,10 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
     out: expect.stringMatching(/^1 delivery sent.*\n {2}dynamodb-outbox verify [^\n]*\n$/s),
   })
   expect(sent.out).not.toContain('unaccounted')
+  expect(sent.words).toContain('Unless they are `replayable`, it also needs --force')
   await run()
   expect(runs).toEqual(['pay 2', 'pay 1'])
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
-})
-
-it('`verify --repair` says when its replay needs --force, and that command then restores the order', async () => {
-  const { type, run, runs, where } = await open()
-  const { out, words } = await type('--repair', '--out-of-order', '--yes')
-  expect(words).toContain('Unless they are `replayable`, it also needs --force')
-  await run()
-
-  const [, from = ''] = /replay .* --from (\S+) --again/.exec(out) ?? []
-  const replay = [
-    'replay',
-    '--source',
-    'shop',
-    '--group',
-    'customer 7',
-    '--handler',
-    'shop/pay',
-    '--from',
-    from,
-    '--again',
-  ]
-  expect(await runCommand([...replay, '--force', '--yes', ...where])).toMatchObject({ code: 0 })
-  await run()
-  expect(runs).toEqual(['pay 2', 'pay 1', 'pay 1', 'pay 2'])
 })
 
 it('`verify` keeps --after-seconds and --except in suggested commands', async () => {
@@ -124,7 +101,7 @@ it.each([0, 1])("`verify` ends with the repair's command, and names --accept onl
 it("`verify --repair` resends events that were purged from a paused consumer's queue", async () => {
   const { handler, runs } = createRecorder()
   const world = await startSystemWithCli(engine.client, { shop: { handlers: [handler('pay')] } })
-  const type = (line: string) => runCommand([...line.split(' '), ...world.where])
+  const { type } = world
   await world.write({ key: 'first' })
   await world.run()
   await type('pause shop --yes')

@@ -1,4 +1,3 @@
-import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { notFoundText, readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents } from '../../../src/console/views/event-lists.ts'
@@ -8,18 +7,9 @@ import { checkSystem } from '../../../src/ops/system.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { DAY, HOUR, MINUTE } from '../../support/durations.ts'
 import { awsError } from '../../support/faults/faults.ts'
+import { enlargeAll } from '../../support/setups/large-table.ts'
 import { LATER, startSystemWithVerifier } from '../../support/setups/lossy-system.ts'
 import { openWiredWorkers } from '../../support/setups/wired-workers.ts'
-
-/** From now on, every client learns that the table has 40 MB. */
-function growTable(): void {
-  const { send } = DynamoDBClient.prototype
-  const spy = vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: unknown, ...args) {
-    if (args[0] instanceof DescribeTableCommand) return Promise.resolve({ Table: { TableSizeBytes: 40e6 } })
-    return Reflect.apply(send, this, args)
-  })
-  onTestFinished(() => spy.mockRestore())
-}
 
 async function open() {
   const world = await startSystemWithVerifier()
@@ -52,7 +42,7 @@ describe('`show` of a stored loss', () => {
     const { type, id, run, runs } = await lose()
     expect((await type('show', id)).said).toContain('key order/17')
 
-    growTable()
+    enlargeAll()
     const { code, said } = await type('show', id)
     expect(code).toBe(EXIT.ok)
     expect(said).toMatch(/state lost .*not finished by shop\/pay .*`verify --repair`.* Not checked: .*--scan/)
@@ -87,7 +77,7 @@ describe('`show` of a stored loss', () => {
     await world.lose({ key: 'order/18' })
     world.skip(LATER)
     await world.invoke()
-    growTable()
+    enlargeAll()
 
     await type('discard', id, '--unfinished', '--scan', '--reason', 'written again', '--yes')
     await type('verify', '--repair', '--yes')
@@ -108,7 +98,7 @@ describe('`show` of a stored loss', () => {
     expect(small).toEqual({ code: EXIT.ok, said: expect.stringContaining('Its key, group and data are gone') })
     expect(small.said).not.toContain('Not checked')
 
-    growTable()
+    enlargeAll()
     expect((await type('show', id, '--scan')).said).toContain('Its key, group and data are gone')
   })
 })
@@ -123,7 +113,7 @@ it('the message for an unknown prefix says what finds an event that no handler h
   const prefix = (await queue({ key: 'order/17' })).slice(0, 8)
   expect((await type('show', prefix)).said).toContain('key order/17')
 
-  growTable()
+  enlargeAll()
   const { code, said } = await type('show', prefix)
   expect(code).toBe(EXIT.refused)
   expect(said).not.toContain('No unfinished event')
@@ -140,7 +130,7 @@ describe('a link with an id and a name', () => {
     // This key also reads as the group and sequence of the first event.
     const key = `order ${sequence}`
     const keyed = await queue({ key })
-    growTable()
+    enlargeAll()
 
     for (const [id, names] of [
       [grouped, { group: 'order', sequence }],
@@ -158,7 +148,7 @@ describe('a link with an id and a name', () => {
     const [handled, queued] = [await deliver({ key: 'a' }), await queue({ key: 'b' })]
     for (const id of [handled, queued]) await expire(id)
     for (const key of ['a', 'b']) await queue({ key })
-    growTable()
+    enlargeAll()
 
     expect(await details({ id: handled, source: 'shop', key: 'a' })).toMatchObject({ id: handled })
     expect(await details({ id: queued, source: 'shop', key: 'b' })).toBeUndefined()

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished, vi } from 'vitest'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
-import { connectCommand } from '../command-line.ts'
+import { connectCommand, runCommand, type Typed, withWords } from '../command-line.ts'
 import { type Service, startSystem } from './system.ts'
 
 /** Lets the command find these parameters in SSM, by their paths, until the end of the test. */
@@ -34,5 +34,8 @@ export async function startSystemWithCli(dynamo: DynamoDBClient, services: Recor
     vi.unstubAllEnvs()
     await world.stop()
   })
-  return { ...world, where }
+  /** Runs a command with these flags. `line` is split at its spaces, and `more` is not. */
+  const type = async (line: string, ...more: readonly string[]): Promise<Typed> =>
+    withWords(await runCommand([...line.split(' '), ...more, ...where]))
+  return { ...world, where, type }
 }

@@ -14,6 +14,11 @@ import { bodyOf, rowNames, type TestEvent } from './consumer-kit.ts'
 export async function startTablesAndQueues() {
   const aws = await startLocalAws({ setEnv: false })
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = aws
+  // Operations read a DLQ until a long poll is empty, which takes a real second. A local short poll misses nothing.
+  sqs.middlewareStack.add((next) => (request) => {
+    if ('WaitTimeSeconds' in request.input) request.input.WaitTimeSeconds = 0
+    return next(request)
+  })
   const queue = await createQueue(sqs, 'shop', { deadLetter: true })
   const deadLetterQueueUrl = queue.deadLetterUrl ?? ''
   const system: OutboxSystem = {

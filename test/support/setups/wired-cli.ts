@@ -2,16 +2,16 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { SQSClient } from '@aws-sdk/client-sqs'
 import { vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import { type Ran, runCommand } from '../command-line.ts'
+import { type Ran, runCommand, type Typed, withWords } from '../command-line.ts'
 import { REGION } from '../outbox-rows.ts'
 import type { WiredShop } from './wired-shop.ts'
 
-/** Runs a command against a wired shop, in its virtual time. `words` is all that it printed, without line breaks. */
+/** Runs a command against a wired shop, in its virtual time. A string is split at its spaces. */
 export async function typeIn(
   shop: WiredShop,
-  line: string,
+  line: string | readonly string[],
   flush?: () => Promise<unknown>,
-): Promise<Ran & { readonly words: string }> {
+): Promise<Typed> {
   const { dynamo, sqs, outboxTable, consumers } = shop.system
   const spies = [
     vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(dynamo.send),
@@ -25,9 +25,9 @@ export async function typeIn(
   ])
 
   try {
-    const argv = [...line.split(' '), '--outbox-table', outboxTable, ...where, '--region', REGION]
-    const ran = await runCommand(argv, { DYNAMODB_OUTBOX_BY: 'ann' }, undefined, undefined, flush)
-    return { ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') }
+    const typed = typeof line === 'string' ? line.split(' ') : line
+    const argv = [...typed, '--outbox-table', outboxTable, ...where, '--region', REGION]
+    return withWords(await runCommand(argv, { DYNAMODB_OUTBOX_BY: 'ann' }, undefined, undefined, flush))
   } finally {
     for (const spy of spies) spy.mockRestore()
   }

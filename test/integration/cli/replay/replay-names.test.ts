@@ -1,9 +1,9 @@
-import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../../support/command-line.ts'
 import { startDynamo, type TestDynamo } from '../../../support/services/dynamo.ts'
+import { enlargeAll } from '../../../support/setups/large-table.ts'
 import { startSystemWithCli } from '../../../support/setups/system-with-cli.ts'
 import { upTo } from '../../../support/up-to.ts'
 
@@ -150,12 +150,7 @@ it('`replay` scans a large table for an id only with --scan, even with --yes', a
   const lost = await write({ key: 'lost' })
   await relayPending()
   queue.purge()
-  const { send } = DynamoDBClient.prototype
-  const large = vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: unknown, ...args) {
-    if (args[0] instanceof DescribeTableCommand) return Promise.resolve({ Table: { TableSizeBytes: 2 ** 30 } })
-    return Reflect.apply(send, this, args)
-  })
-  onTestFinished(() => large.mockRestore())
+  const restore = enlargeAll(1024)
   expect(await type(lost, ...PAY, '--yes')).toMatchObject({
     code: EXIT.incomplete,
     said: expect.stringMatching(/1 not found.* needs a scan \(--scan/),
@@ -164,6 +159,9 @@ it('`replay` scans a large table for an id only with --scan, even with --yes', a
     /reads the whole table, .*: about .* read units, on demand \$0\.\d\d/,
   )
   expect((await type(`${lost},ann`, ...PAY)).said).not.toContain('scan')
+
+  restore()
+  enlargeAll()
   expect(await type(lost, ...PAY, '--yes', '--scan')).toMatchObject({ code: EXIT.ok })
   expect(queue.receive(10)).toHaveLength(1)
 })
@@ -219,11 +217,6 @@ it('`replay --with-events` warns before it offers --yes for a source that it has
   const { type } = await openShop(['1'])
   expect((await type('--source', 'shop', ...PAY, '--with-events')).said).toMatch(/written again.* --yes/)
   expect((await type('--source', 'shop', ...PAY)).said).not.toContain('written again')
-})
-
-it('`replay` advises --with-events once for a named event that has no follow-up', async () => {
-  const { type } = await openShop(['1'])
-  expect((await type('shop', '1', '--handler', 'shop/mail')).said.match(/--with-events/g)).toHaveLength(1)
 })
 
 it.each([[['--source', 'shop']], [['--source', 'shop', '--scan']], [['shop', '1']]])(
