@@ -40,7 +40,7 @@ export function isHttp(value: unknown): boolean {
 /** Whether the fields themselves are the properties of a request or response, or its headers. */
 export function areHttpParts(fields: object): boolean {
   // The request of got, or of an axios call without a response, is a stream that has its headers further down.
-  if (isHttp(fields) || '_writableState' in fields || hasAuthorization(fields)) return true
+  if (isHttp(fields) || '_writableState' in fields) return true
 
   const properties = Object.entries(Object.getOwnPropertyDescriptors(fields))
   return properties.some(([name, { value }]) => isEvidentSecret(listedName(fields, name) ?? name, value))
@@ -80,7 +80,10 @@ export function redactText(text: string, name: string): string {
 
 const isSecretHeader = (name: string): boolean => isCredential(name) || HEADER_CREDENTIAL.test(name)
 
-/** Headers that are passed as the fields themselves have no name that shows what they are. So any value counts. */
+/**
+ * Headers that are passed as the fields themselves have no name that shows what they are. So any value counts. It can
+ * also be a payment's code, so it says nothing about the fields beside it.
+ */
 const hasAuthorization = (fields: object): boolean =>
   Object.keys(fields).some((name) => AUTHORIZATION.test(name) && isText(propertyOf(fields, name)))
 

@@ -193,6 +193,13 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     expect(line).toMatchObject({ [name]: '[hidden]', accept: 'SHOWN' })
   })
 
+  it("keeps the fields beside a payment's `authorization` code whole", async () => {
+    const rows = Array.from({ length: 2000 }, (_, n) => n)
+    const own = { authorizationId: 'a-1', nextToken: 'page-2', 'cart-key': 'k-1', card: { signature: 'signed' }, rows }
+    const line = await loggedInHandler(isInstrumented, () => ({ authorization: 'A12345', ...own }))
+    expect(line).toMatchObject({ authorization: '[hidden]', ...own })
+  })
+
   it.each([Buffer.from(data), new TextEncoder().encode(data)])('cuts a binary request body', async (bytes) => {
     const config = { ...settings, data: bytes }
     const line = await loggedInHandler(isInstrumented, () => ({
