@@ -33,8 +33,10 @@ export function markEventHeaders(headers: object): void {
 export function isHttp(value: unknown): boolean {
   if (!isObject(value) || !('headers' in value || '_header' in value)) return false
 
-  const { url, baseURL, hostname, method, status, statusCode } = Object(value)
-  return (url ?? baseURL ?? hostname ?? method) !== undefined || typeof (status ?? statusCode) === 'number'
+  // The events of API Gateway have `httpMethod` or `rawPath`.
+  const { url, baseURL, hostname, method, httpMethod, rawPath, status, statusCode } = Object(value)
+  const target: unknown = url ?? baseURL ?? hostname ?? method ?? httpMethod ?? rawPath
+  return target !== undefined || typeof (status ?? statusCode) === 'number'
 }
 
 /** Whether the fields themselves are the properties of a request or response, or its headers. */

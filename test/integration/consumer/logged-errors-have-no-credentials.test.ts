@@ -167,6 +167,8 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     ['a request of undici', { method: 'GET', headers: rawHeaders }],
     ['a request of the AWS SDK', { method: 'POST', headers: { ...headers, 'x-amz-security-token': 'SECRET' } }],
     ['an event of API Gateway', { request: { headers, queryStringParameters: params } }],
+    ['the event of a REST API', { httpMethod: 'POST', headers, queryStringParameters: params, body: data }],
+    ['the event of an HTTP API', { rawPath: '/', headers, queryStringParameters: params, body: data }],
     ['bare headers', { headers }],
     ['bare headers in lower case', { headers: { authorization: 'SECRET', apikey: 'SECRET', accept: 'SHOWN' } }],
     ['headers as pairs', { headers: Object.entries(headers) }],
