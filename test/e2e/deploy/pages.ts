@@ -104,7 +104,7 @@ async function typeBesideDev(line: string, folder: string): Promise<void> {
 const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
 
 /** `npm run test:contributing` follows the first page, and `npm run drills` pastes every block of the others. */
-const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', ...REPAIR_PAGES]
+const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', 'CHANGELOG.md', ...REPAIR_PAGES]
 
 /** Only the part `tools` types these. */
 const OF_TOOLS = ['docs/guides/without-cdk.md#sam', 'docs/guides/without-cdk.md#terraform']
