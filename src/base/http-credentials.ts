@@ -33,7 +33,8 @@ export function markEventHeaders(headers: object): void {
 export function isHttp(value: unknown): boolean {
   if (!isObject(value) || !('headers' in value || '_header' in value)) return false
 
-  // The events of API Gateway have `httpMethod` or `rawPath`.
+  // The events of API Gateway have `httpMethod` or `rawPath`. A part of one can be told by the name of its query.
+  if ('queryStringParameters' in value) return true
   const { url, baseURL, hostname, method, httpMethod, rawPath, status, statusCode } = Object(value)
   const target: unknown = url ?? baseURL ?? hostname ?? method ?? httpMethod ?? rawPath
   return target !== undefined || typeof (status ?? statusCode) === 'number'
@@ -46,6 +47,11 @@ export function areHttpParts(fields: object): boolean {
 
   const properties = Object.entries(Object.getOwnPropertyDescriptors(fields))
   return properties.some(([name, { value }]) => isEvidentSecret(listedName(fields, name) ?? name, value))
+}
+
+/** Whether a field is the query of a request. `params` can be anything, so only a secret header beside it shows that. */
+export function isQueryOfRequest(fields: object, name: string): boolean {
+  return QUERY.test(name) && Object.keys(fields).some((one) => hasSecretHeader(fields, one, propertyOf(fields, one)))
 }
 
 /** Whether a property is a secret header, or a collection of headers with one. */

@@ -169,6 +169,7 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     ['an event of API Gateway', { request: { headers, queryStringParameters: params } }],
     ['the event of a REST API', { httpMethod: 'POST', headers, queryStringParameters: params, body: data }],
     ['the event of an HTTP API', { rawPath: '/', headers, queryStringParameters: params, body: data }],
+    ['a part of such an event', { headers: { accept: 'SHOWN' }, queryStringParameters: params }],
     ['bare headers', { headers }],
     ['bare headers in lower case', { headers: { authorization: 'SECRET', apikey: 'SECRET', accept: 'SHOWN' } }],
     ['headers as pairs', { headers: Object.entries(headers) }],
@@ -193,6 +194,17 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
   it.each(['authorization', 'Authorization', 'Proxy-Authorization'])('hides any text in the field %s', async (name) => {
     const line = await loggedInHandler(isInstrumented, () => ({ [name]: 'SECRET', accept: 'SHOWN' }))
     expect(line).toMatchObject({ [name]: '[hidden]', accept: 'SHOWN' })
+  })
+
+  it.each(['params', 'query'])('hides a key in `%s` only beside a secret header, and keeps the rest', async (name) => {
+    const own = { nextToken: 'page-2', item: { key: 'k-1' } }
+    const query = { key: 'SECRET', page: 2 }
+    const line = await loggedInHandler(isInstrumented, () => ({ headers, [name]: query, ...own }))
+    expect(line).toMatchObject({ [name]: { key: '[hidden]', page: 2 }, ...own })
+
+    vi.restoreAllMocks()
+    const csv = { headers: ['password', 'name'], [name]: { key: 'orders.csv' } }
+    expect(await loggedInHandler(isInstrumented, () => csv)).toMatchObject(csv)
   })
 
   it("keeps the fields beside a payment's `authorization` code whole", async () => {
