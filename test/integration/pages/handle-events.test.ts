@@ -218,6 +218,22 @@ describe('one service for an API and a handler', () => {
     expect(vi.mocked(console.warn).mock.calls).toEqual([])
   })
 
+  it.each([
+    [-30, 70],
+    [-100, 0],
+  ])('books %i cents once if the handler commits between the two reads of the API', async (cents, balance) => {
+    const { aws, open, read } = await openPage(PAGE, WALLET_TABLES)
+    const { postEntry, bookEntry } = await open('entries.ts')
+    await postEntry(entry('a', 100))
+    vi.mocked(DynamoDBDocument.prototype.get).mockImplementationOnce(async () => {
+      await aws.runHandler(bookEntry, { data: entry('b', cents) })
+      return {} // the entry did not exist when it was read
+    })
+
+    expect(await postEntry(entry('b', cents))).toEqual({ ...entry('b', cents), outcome: 'booked', balance })
+    expect(await read('wallets')).toMatchObject([{ balance }])
+  })
+
   it('rejects an invalid request and a reused id, and stores no other field', async () => {
     const { open, read } = await openPage(PAGE, WALLET_TABLES)
     const { postEntry } = await open('entries.ts')
