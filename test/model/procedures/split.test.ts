@@ -94,6 +94,22 @@ describe.each(RUNNERS)('in a %s', (runner) => {
     expect(site.effects().sort()).toEqual(ALL)
   })
 
+  it("both parts get an event that is parked behind another handler's dead letter", async () => {
+    const site = await openRenaming(runner, ['notify:mail+sms', 'charge:pay'])
+    site.shop.app.refused.add('pay a')
+    await site.write('a', 'b')
+    await site.deploy([...PARTS, 'charge:pay'])
+    await site.settle()
+    const page = await readSplit(site)
+    page.says('has a dead letter or a parked event, continue with')
+    await move(site)
+
+    site.shop.fix()
+    await site.type('redrive --handler @charge --yes')
+    await finishSplit(site)
+    expect(site.effects().sort()).toEqual(['mail a', 'mail b', 'pay a', 'pay b', 'sms a', 'sms b'])
+  })
+
   it('each part runs a held group in order if the producers are stopped', async () => {
     const site = await openFailed('refused')
     const page = await readSplit(site)
