@@ -40,10 +40,17 @@ export async function play({ first, steps }: Plan): Promise<number> {
   // The default repair comes first. An event that only a backfill has brought is owed to the newest version, which the
   // first repair that sends anything changes.
   const insisting = { force, outOfOrder: true }
-  for (const flags of [{}, insisting, insisting]) {
-    await verify(world.system, { ...AGREE, repair: WHO, ...flags, perSecond: 1000 })
+  const repair = async (flags: object) => {
+    const result = await verify(world.system, { ...AGREE, repair: WHO, ...flags, perSecond: 1000 })
     await settle(world)
+    return result
   }
+  await repair({})
+  await repair(insisting)
+  // A repair asks if another name has taken an event in a handler's place. Here, each handler has work of its own.
+  const { unrepaired, events } = await repair(insisting)
+  if (unrepaired?.replaced !== undefined)
+    await repair({ ...insisting, force: true, also: events.flatMap(({ handlers }) => handlers) })
   for (const { entry, name, runs } of ended)
     expect(entry.runs.filter((one) => one === name).length, `the repair ran ${name} of ${entry.id} again`).toBe(runs)
   const repaired = await verify(world.system, AGREE)
