@@ -19,8 +19,7 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
       world.stopFaults()
       world.deployed.hasLoose = true
     },
-    () => runCommand(world, { do: 'redrive --as' }),
-    () => forceMove(world),
+    () => moveAll(world),
     () => redriveAll(world),
     world.settle,
     () => checkEnd(world),
@@ -31,18 +30,25 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
 
 /**
  * A rename in the deployment that removes `loose` looks like a merge, so `--as` keeps the events that `loose` has
- * finished. The operator knows that it did other work, and adds `--force`, as the note says.
+ * finished. The operator knows that it did other work, and adds `--force`, as the note says. The note ends once the
+ * consumer has run with `loose` again, which can happen at any time, so the operator looks before and after the move.
  */
-async function forceMove(world: World): Promise<void> {
-  const ids: string[] = []
+async function moveAll(world: World): Promise<void> {
+  const ids = new Set<string>()
   const onOutcome = ({ id, note }: RedriveOutcome): void => {
-    if (note?.startsWith('c/loose has finished it')) ids.push(id)
+    if (note?.startsWith('c/loose has finished it')) ids.add(id)
   }
   const options = { as: world.handlerOf('strict'), by: 'me', outOfOrder: true }
   const handler = 'c/strict'
-  await world.operate((system) => redrive(system, { ...options, select: { handler }, dryRun: true, onOutcome }))
-  if (ids.length > 0)
-    await world.operate((system) => redrive(system, { ...options, select: { handler, ids }, force: true }))
+  const look = () =>
+    world.operate((system) => redrive(system, { ...options, select: { handler }, dryRun: true, onOutcome }))
+
+  await look()
+  await runCommand(world, { do: 'redrive --as' })
+  if (world.violations.length > 0) return
+  await look()
+  if (ids.size > 0)
+    await world.operate((system) => redrive(system, { ...options, select: { handler, ids: [...ids] }, force: true }))
 }
 
 /** `redrive` cannot know that a handler is back until its consumer has run. Its note says to give the ids then. */
