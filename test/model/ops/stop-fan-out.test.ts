@@ -141,7 +141,9 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     expect(unchecked).toBeUndefined()
     // The only acceptable loss is an event whose handler was removed by a deployment before it had finished the event.
     for (const lost of events) {
-      expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(/^b/)
+      // A handler that was rolled back also owes each new event, for as long as it is absent.
+      const isAbsent = !extras.some(({ name }) => lost.handlers.includes(`c/${name}`))
+      expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(isAbsent ? /^b|^y$/ : /^b/)
       expect(lost.handlers).toEqual([expect.toBeOneOf([...removed])])
     }
   },
