@@ -60,10 +60,20 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     let system: OutboxSystem = shop.system
     let extras: readonly Handler[] = []
     const removed = new Set<string>()
+    const deployed: (readonly Handler[])[] = []
+    /** Whether the handler no longer takes mails, and a version from before it has come back. */
+    const wasRolledBack = (name: string): boolean => {
+      const has = (version: readonly Handler[]): boolean =>
+        version.some((one) => `c/${one.name}` === name && one.types.includes('mail.due'))
+      const isBack = (version: readonly Handler[], n: number): boolean =>
+        !has(version) && deployed.slice(n, deployed.lastIndexOf(version)).some(has)
+      return !has(extras) && deployed.some(isBack)
+    }
     const deploy = (): void => {
       const next = versions[Math.floor(random() * versions.length)] ?? []
       for (const handler of extras) if (!next.includes(handler)) removed.add(`c/${handler.name}`)
       extras = next
+      deployed.push(next)
       const handlers = [...world.handlers, ...extras]
       shop.skip(1000)
       shop.deploy({ handlers })
@@ -142,8 +152,8 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     // The only acceptable loss is an event whose handler was removed by a deployment before it had finished the event.
     for (const lost of events) {
       // A handler that was rolled back also owes each new event, for as long as it is absent.
-      const isAbsent = !extras.some(({ name }) => lost.handlers.includes(`c/${name}`))
-      expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(isAbsent ? /^b|^y$/ : /^b/)
+      const keys = lost.handlers.every(wasRolledBack) ? /^b|^y$/ : /^b/
+      expect((await showEvent(shop.direct, { id: lost.id }))?.event?.key).toMatch(keys)
       expect(lost.handlers).toEqual([expect.toBeOneOf([...removed])])
     }
   },

@@ -1,7 +1,16 @@
 import { expect } from 'vitest'
-import { discard, listDeadLetters, pause, redrive, replay, resume, verify } from '../../../src/ops/index.ts'
+import {
+  discard,
+  listDeadLetters,
+  pause,
+  redrive,
+  replay,
+  resume,
+  type VerifyResult,
+  verify,
+} from '../../../src/ops/index.ts'
 import { HOUR } from '../../support/durations.ts'
-import { EVERY_HANDLER, HANDLERS, type Plan, type Step } from './plan.ts'
+import { EVERY_HANDLER, HANDLERS, type Plan, type Step, VERSIONS } from './plan.ts'
 import { checkNoFalseReport, checkNoMissedLoss, type Letters } from './rules.ts'
 import { openWorld, type World } from './world.ts'
 
@@ -50,13 +59,26 @@ export async function play({ first, steps }: Plan): Promise<number> {
   // A repair asks if another name has taken an event in a handler's place. Here, each handler has work of its own.
   const { unrepaired, events } = await repair(insisting)
   if (unrepaired?.replaced !== undefined)
-    await repair({ ...insisting, force: true, also: events.flatMap(({ handlers }) => handlers) })
+    await repair({ ...insisting, force: true, also: await replacedIn(world, events) })
   for (const { entry, name, runs } of ended)
     expect(entry.runs.filter((one) => one === name).length, `the repair ran ${name} of ${entry.id} again`).toBe(runs)
   const repaired = await verify(world.system, AGREE)
   expect(repaired.ok, JSON.stringify(repaired)).toBe(true)
   checkNoMissedLoss(world, repaired, await lettersOf(world))
   return found.unaccounted
+}
+
+/** The handlers for which a name that no step deploys beside them has run or stored the event. No other needs `also`. */
+async function replacedIn(world: World, events: VerifyResult['events']): Promise<string[]> {
+  const letters = await lettersOf(world)
+  const areRivals = (...names: string[]): boolean =>
+    !VERSIONS.slice(0, EVERY_HANDLER).some((version) => names.every((name) => name in version))
+
+  return events.flatMap(({ id, handlers }) => {
+    const takers = [...world.entryOf(id).outcomes.keys(), ...(letters.get(id)?.keys() ?? [])]
+    const known = HANDLERS.filter((name) => takers.includes(name))
+    return handlers.filter((handler) => known.some((other) => areRivals(handler.slice('c/'.length), other)))
+  })
 }
 
 async function take(world: World, step: Step): Promise<unknown> {
