@@ -51,7 +51,13 @@ export function areHttpParts(fields: object): boolean {
 
 /** Whether a field is the query of a request. `params` can be anything, so only a secret header beside it shows that. */
 export function isQueryOfRequest(fields: object, name: string): boolean {
-  return QUERY.test(name) && Object.keys(fields).some((one) => hasSecretHeader(fields, one, propertyOf(fields, one)))
+  if (!QUERY.test(name)) return false
+  try {
+    return Object.keys(fields).some((one) => hasSecretHeader(fields, one, propertyOf(fields, one)))
+  } catch {
+    // Headers that cannot be read may have a secret.
+    return true
+  }
 }
 
 /** Whether a property is a secret header, or a collection of headers with one. */
@@ -63,9 +69,13 @@ export function hasSecretHeader(owner: object, name: string, value: unknown): bo
   if (typeof value === 'string') return hasSecretLine(value)
   if (!isObject(value)) return false
 
+  const { common, get, keys } = Object(value)
+  // A `Headers` or a `Map` has no property for its entries.
+  if (typeof get === 'function' && typeof keys === 'function')
+    return Array.from(keys.call(value), String).some(isSecretHeader)
+
   const headers = Array.isArray(value) ? value.flat() : value
   // The defaults of axios have their headers one level down.
-  const { common } = Object(value)
   return [headers, Object(common)].some((own) => Object.keys(own).some((one) => isSecretProperty(own, one, name)))
 }
 

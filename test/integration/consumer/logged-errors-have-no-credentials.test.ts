@@ -207,6 +207,28 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     expect(await loggedInHandler(isInstrumented, () => csv)).toMatchObject(csv)
   })
 
+  it.each([
+    ['Headers', (own: object) => new Headers(Object.entries(own))],
+    ['Map', (own: object) => new Map(Object.entries(own))],
+  ])('hides a key in `params` only if the %s beside it has a credential', async (_, collect) => {
+    const query = { params: { key: 'SECRET', page: 2 } }
+    for (const place of [(call: object) => call, (call: object) => ({ calls: [call] })]) {
+      const line = await loggedInHandler(isInstrumented, () => place({ headers: collect(headers), ...query }))
+      expect(line).toMatchObject(place({ params: { key: '[hidden]', page: 2 } }))
+
+      vi.restoreAllMocks()
+      const plain = place({ headers: collect({ accept: 'text/csv' }), ...query })
+      expect(await loggedInHandler(isInstrumented, () => plain)).toMatchObject(place(query))
+      vi.restoreAllMocks()
+    }
+  })
+
+  it('hides a key in `params` if the headers beside it cannot be read', async () => {
+    const unreadable = Object.create(Map.prototype)
+    const line = await loggedInHandler(isInstrumented, () => ({ headers: unreadable, params: { ...params, page: 2 } }))
+    expect(line).toMatchObject({ params: { key: '[hidden]', page: 2 } })
+  })
+
   it("keeps the fields beside a payment's `authorization` code whole", async () => {
     const rows = Array.from({ length: 2000 }, (_, n) => n)
     const own = { authorizationId: 'a-1', nextToken: 'page-2', 'cart-key': 'k-1', card: { signature: 'signed' }, rows }
