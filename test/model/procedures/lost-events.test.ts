@@ -40,6 +40,28 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await page.next('verify')
   })
 
+  it('with the producers stopped, a repair after a purge runs each lost event once, and in order', async () => {
+    const shop = openShop(seed)
+    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
+    await shop.pass(MINUTE)
+    await shop.deploy({ consumers: { shop: { isEnabled: false } } })
+    await placeInGroup(shop, 'lost', 'lost-too')
+    shop.queuesOf('shop').queue.purge()
+
+    page.says('**stop the producers first,** if you can, and start them again once the events are sent')
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { shop: { isEnabled: true } } })
+    expect((await page.next('verify', 1)).words).toContain(idOf(shop, 'lost'))
+    await page.next('verify')
+
+    shop.traffic.isOn = true
+    await placeInGroup(shop, 'next')
+    page.says('Wait four minutes')
+    await shop.pass(4 * MINUTE)
+    await page.next('verify')
+    expect(await shop.finish()).toEqual({})
+  })
+
   it('the replay that a repair prints makes the newest event of the group run last', async () => {
     const shop = openShop(seed)
     await purge(shop, 'shipping')
