@@ -69,14 +69,19 @@ export function hasSecretHeader(owner: object, name: string, value: unknown): bo
   if (typeof value === 'string') return hasSecretLine(value)
   if (!isObject(value)) return false
 
-  const { common, get, keys } = Object(value)
-  // A `Headers` or a `Map` has no property for its entries.
-  if (typeof get === 'function' && typeof keys === 'function')
-    return Array.from(keys.call(value), String).some(isSecretHeader)
-
   const headers = Array.isArray(value) ? value.flat() : value
   // The defaults of axios have their headers one level down.
-  return [headers, Object(common)].some((own) => Object.keys(own).some((one) => isSecretProperty(own, one, name)))
+  const { common } = Object(value)
+  return [headers, Object(common)].some(
+    (own) => Object.keys(own).some((one) => isSecretProperty(own, one, name)) || hasSecretEntry(own),
+  )
+}
+
+/** A `Headers` or a `Map` has no property for its entries. A store that is not iterable may do I/O in `keys`. */
+function hasSecretEntry(headers: object): boolean {
+  const { get, keys } = Object(headers)
+  if (!(Symbol.iterator in headers) || typeof get !== 'function' || typeof keys !== 'function') return false
+  return Array.from(keys.call(headers)).some((name) => typeof name === 'string' && isSecretHeader(name))
 }
 
 /** Whether to hide the property `name`. `ownerName` is the name under which its owner is logged. */

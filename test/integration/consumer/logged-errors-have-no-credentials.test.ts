@@ -223,6 +223,20 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     }
   })
 
+  it.each([
+    ['a property of a Headers', () => Object.assign(new Headers(), { 'Ocp-Apim-Subscription-Key': 'SECRET' })],
+    ['a Headers in `common`', () => ({ common: new Headers(headers) })],
+  ])('finds a credential in %s', async (_, create) => {
+    const line = await loggedInHandler(isInstrumented, () => ({ headers: create(), params }))
+    expect(JSON.stringify(line)).not.toContain('SECRET')
+  })
+
+  it('does not ask a store named `headers` for its keys', async () => {
+    const store = { get: vi.fn(), keys: vi.fn(async () => []) }
+    await loggedInHandler(isInstrumented, () => ({ headers: store }))
+    expect(store.keys).not.toHaveBeenCalled()
+  })
+
   it('hides a key in `params` if the headers beside it cannot be read', async () => {
     const unreadable = Object.create(Map.prototype)
     const line = await loggedInHandler(isInstrumented, () => ({ headers: unreadable, params: { ...params, page: 2 } }))
