@@ -36,6 +36,7 @@ async function stopAndDrain(shop: Shop): Promise<void> {
 async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
   const page = await shop.read(SECTION)
   page.says("stop the handler's producers, and let the queue drain")
+  page.says('If it leaves out pending events, wait a few minutes, and repeat it')
   await stopAndDrain(shop)
 
   page.says('Check that the dry run has selected every event that the total counts')
