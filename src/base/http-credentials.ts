@@ -81,7 +81,7 @@ export function hasSecretHeader(owner: object, name: string, value: unknown): bo
 function hasSecretEntry(headers: object): boolean {
   const { get, keys } = Object(headers)
   if (!(Symbol.iterator in headers) || typeof get !== 'function' || typeof keys !== 'function') return false
-  return Array.from(keys.call(headers)).some((name) => typeof name === 'string' && isSecretHeader(name))
+  return Array.from(keys.call(headers)).some(isListedSecret)
 }
 
 /** Whether to hide the property `name`. `ownerName` is the name under which its owner is logged. */
@@ -117,8 +117,11 @@ const hasAuthorization = (fields: object): boolean =>
 function listedName(owner: object, key: string): string | undefined {
   const nameKey = Array.isArray(owner) ? Number(key) % 2 === 1 && Number(key) - 1 : key === 'value' && 'name'
   const name: unknown = nameKey === false ? undefined : Object.getOwnPropertyDescriptor(owner, nameKey)?.value
-  return typeof name === 'string' && LISTED_HEADER.test(name) && isSecretHeader(name) ? name : undefined
+  return isListedSecret(name) ? name : undefined
 }
+
+const isListedSecret = (name: unknown): name is string =>
+  typeof name === 'string' && LISTED_HEADER.test(name) && isSecretHeader(name)
 
 const hasSecretLine = (text: string): boolean =>
   text.matchAll(HEADER_LINE).some(([, name = '']) => isSecretHeader(name))

@@ -231,6 +231,13 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     expect(JSON.stringify(line)).not.toContain('SECRET')
   })
 
+  it('keeps the data beside a Map of columns whole', async () => {
+    const own = { nextToken: 'page-2', params: { key: 'orders.csv' }, rows: Array.from({ length: 2000 }, (_, n) => n) }
+    const columns = new Map(Object.entries({ sortKey: 0, password: 1 }))
+    const line = await loggedInHandler(isInstrumented, () => ({ csv: { headers: columns, ...own } }))
+    expect(line).toMatchObject({ csv: own })
+  })
+
   it('does not ask a store named `headers` for its keys', async () => {
     const store = { get: vi.fn(), keys: vi.fn(async () => []) }
     await loggedInHandler(isInstrumented, () => ({ headers: store }))
