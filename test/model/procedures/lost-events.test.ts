@@ -40,28 +40,6 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await page.next('verify')
   })
 
-  it('with the producers stopped, a repair after a purge runs each lost event once, and in order', async () => {
-    const shop = openShop(seed)
-    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
-    await shop.pass(MINUTE)
-    await shop.deploy({ consumers: { shop: { isEnabled: false } } })
-    await placeInGroup(shop, 'lost', 'lost-too')
-    shop.queuesOf('shop').queue.purge()
-
-    page.says('**stop the producers first,** if you can, and start them again once the events are sent')
-    shop.traffic.isOn = false
-    await shop.deploy({ consumers: { shop: { isEnabled: true } } })
-    expect((await page.next('verify', 1)).words).toContain(idOf(shop, 'lost'))
-    await page.next('verify')
-
-    shop.traffic.isOn = true
-    await placeInGroup(shop, 'next')
-    page.says('Wait four minutes')
-    await shop.pass(4 * MINUTE)
-    await page.next('verify')
-    expect(await shop.finish()).toEqual({})
-  })
-
   it('the replay that a repair prints makes the newest event of the group run last', async () => {
     const shop = openShop(seed)
     await purge(shop, 'shipping')
@@ -206,6 +184,38 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
       if (group !== undefined) expect(own.at(-1)?.n).toBe(Math.max(...own.map(({ n }) => n)))
   })
 })
+
+/** With seed 141, the repair finds a follow-up event of a repaired handler on its way, and keeps it. */
+it.each([...FEW_SEEDS, 141])(
+  'with the producers stopped, a repair after a purge runs each lost event once, and in order (seed %i)',
+  async (seed) => {
+    const shop = openShop(seed)
+    const page = await shop.read(`${PAGE}#after-a-queue-was-purged`)
+    await shop.pass(MINUTE)
+    await shop.deploy({ consumers: { shop: { isEnabled: false } } })
+    await placeInGroup(shop, 'lost', 'lost-too')
+    shop.queuesOf('shop').queue.purge()
+
+    page.says('**stop the producers first,** if you can, and start them again once the events are sent')
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { shop: { isEnabled: true } } })
+    const planned = await page.next('verify', 1)
+    expect(planned.words).toContain(idOf(shop, 'lost'))
+    expect(planned.words).not.toMatch(/--out-of-order|shipping\//)
+    const repaired = await page.next('verify', 'any')
+    if (repaired.code !== 0) {
+      expect(repaired.words).toContain('shipping/prepare-parcel')
+      page.says('If the dry run did not list one, do step 5 first')
+    }
+
+    shop.traffic.isOn = true
+    await placeInGroup(shop, 'next')
+    page.says('Wait four minutes')
+    await shop.pass(4 * MINUTE)
+    await page.next('verify')
+    expect(await shop.finish()).toEqual({})
+  },
+)
 
 describe('two days after a purge, an event whose handler had paid and then thrown', () => {
   async function openPaidAndPurged() {
