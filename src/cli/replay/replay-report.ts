@@ -167,7 +167,7 @@ function adviseOnLeft({ discarded, leftBecause = {} }: ObservedSummary, { missin
     leftBecause.expired &&
       'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',
-    leftBecause.pending && 'Pending events were left out, because they are not delivered yet. `status` shows why.',
+    leftBecause.pending && 'Pending events were left out, because they are not marked as sent yet. `status` shows why.',
   ]
 }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
+import { kindsOf } from './harness/check.ts'
 import { FEW_SEEDS, placeInGroup, untilSent } from './harness/incidents.ts'
 import { openShop, type Shop } from './harness/shop.ts'
 
@@ -7,6 +8,8 @@ import { openShop, type Shop } from './harness/shop.ts'
 
 const SECTION = 'operate/replay.md#rebuild-a-total'
 const REPLAY = 'replay --source shop --handler shop/count --scan'
+/** With this seed, the relay fails to mark an order as sent, so it is still pending when the queue has drained. */
+const UNMARKED = 121
 
 async function openCounting(seed: number): Promise<Shop> {
   const shop = openShop(seed, (app) => ({
@@ -28,21 +31,29 @@ function emptyTotal({ record }: Shop): () => string[] {
 
 async function stopAndDrain(shop: Shop): Promise<void> {
   shop.traffic.isOn = false
-  await untilSent(shop)
-  await shop.pass(MINUTE)
-  expect(shop.messagesIn(shop.queuesOf('shop').queue.name)).toBe(0)
+  do await shop.pass(MINUTE)
+  while (shop.messagesIn(shop.queuesOf('shop').queue.name) > 0)
+}
+
+/** Repeats the dry run until it leaves out no pending event, and returns its last output. */
+async function dryRun(shop: Shop, flags: string): Promise<string> {
+  for (let tries = 0; tries < 10; tries++) {
+    const { words } = await shop.type(`${REPLAY} ${flags}`, 'any')
+    if (!words.includes('Pending events were left out')) return words
+    await shop.pass(MINUTE)
+  }
+  return expect.unreachable('an event stays pending')
 }
 
 async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
   const page = await shop.read(SECTION)
   page.says("stop the handler's producers, and let the queue drain")
-  page.says('If it leaves out pending events, wait a few minutes, and repeat it')
   await stopAndDrain(shop)
 
+  page.says('repeat it until it leaves out no pending event')
+  const [, selected] = /(\d+) events would be replayed/.exec(await dryRun(shop, flags)) ?? []
   page.says('Check that the dry run has selected every event that the total counts')
-  expect((await shop.type(`${REPLAY} ${flags}`, 'any')).words).toContain(
-    `${ordersOf(shop).length} events would be replayed`,
-  )
+  expect(Number(selected)).toBe(ordersOf(shop).length)
 
   page.says('Empty the total, and repeat the command with `--force` and `--yes`')
   const total = emptyTotal(shop)
@@ -54,7 +65,7 @@ async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
   return total
 }
 
-describe.each(FEW_SEEDS)('a rebuilt total (seed %i)', (seed) => {
+describe.each([...FEW_SEEDS, UNMARKED])('a rebuilt total (seed %i)', (seed) => {
   it('counts each order once, also after a second rebuild', async () => {
     const shop = await openCounting(seed)
     const first = await rebuild(shop)
@@ -64,18 +75,28 @@ describe.each(FEW_SEEDS)('a rebuilt total (seed %i)', (seed) => {
     const page = await shop.read(SECTION)
     page.says('If the same replay has finished before, also add `--again`')
     const second = await rebuild(shop, '--again')
-    const { twice: _, ...rest } = await shop.finish()
-    expect(rest).toEqual({})
+    const { twice, ...rest } = await shop.finish()
+    expect({ ...rest, twice: kindsOf(twice) }).toEqual({ twice: ['count'] })
     expect(second().toSorted()).toEqual(ordersOf(shop).toSorted())
   })
 
   it('control: counts an order twice that arrives between the emptying and the replay', async () => {
     const shop = await openCounting(seed)
     await stopAndDrain(shop)
+    await untilSent(shop)
     const total = emptyTotal(shop)
     await placeInGroup(shop, 'between')
     await shop.type(`${REPLAY} --force --yes`)
     await shop.finish()
     expect(total().toSorted()).toEqual([...ordersOf(shop), 'between'].toSorted())
   })
+})
+
+it('control: a total lacks an order that was counted, and still pending at the replay', async () => {
+  const shop = await openCounting(UNMARKED)
+  await stopAndDrain(shop)
+  const total = emptyTotal(shop)
+  expect((await shop.type(`${REPLAY} --force --yes`, 1)).words).toContain('they are not marked as sent yet')
+  await shop.finish()
+  expect(total()).toHaveLength(ordersOf(shop).length - 1)
 })
