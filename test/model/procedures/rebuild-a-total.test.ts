@@ -100,3 +100,27 @@ it('control: a total lacks an order that was counted, and still pending at the r
   await shop.finish()
   expect(total()).toHaveLength(ordersOf(shop).length - 1)
 })
+
+it.each([
+  ['counts once if the queue drains again', true, 1],
+  ['control: counts twice if it does not', false, 2],
+])('an order that the relay sends after the queue has drained %s', async (_, drainsAgain, times) => {
+  const shop = await openCounting(UNMARKED)
+  const page = await shop.read(SECTION)
+  await shop.deploy({ hasRelay: false, hasSweeper: false }, { orders: 0 })
+  await shop.place(undefined, 'late')
+  await stopAndDrain(shop)
+  expect((await shop.type(REPLAY, 'any')).words).toContain('Pending events were left out')
+
+  shop.app.failing.add('count late')
+  await shop.deploy({ hasRelay: true, hasSweeper: true })
+  await dryRun(shop, '')
+  shop.fix()
+  page.says('If you had to repeat it, let the queue drain again')
+  if (drainsAgain) await stopAndDrain(shop)
+
+  const total = emptyTotal(shop)
+  await shop.type(`${REPLAY} --force --yes`)
+  await shop.finish()
+  expect(total().filter((name) => name === 'late')).toHaveLength(times)
+})
