@@ -81,7 +81,10 @@ export function hasSecretHeader(owner: object, name: string, value: unknown): bo
 function hasSecretEntry(headers: object): boolean {
   const { get, keys } = Object(headers)
   if (!(Symbol.iterator in headers) || typeof get !== 'function' || typeof keys !== 'function') return false
-  return Array.from(keys.call(headers)).some(isListedSecret)
+  const names: unknown[] = Array.from(keys.call(headers))
+  // A `Map` may have the columns of a CSV file, but a `Headers` has only headers.
+  const areHeaders = Reflect.get(headers, Symbol.toStringTag) === 'Headers'
+  return names.some((name) => (areHeaders ? isSecretHeader(String(name)) : isListedSecret(name)))
 }
 
 /** Whether to hide the property `name`. `ownerName` is the name under which its owner is logged. */

@@ -225,6 +225,7 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
 
   it.each([
     ['a property of a Headers', () => Object.assign(new Headers(), { 'Ocp-Apim-Subscription-Key': 'SECRET' })],
+    ['a Headers whose name for it has no hyphen', () => new Headers({ api_key: 'SECRET' })],
     ['a Headers in `common`', () => ({ common: new Headers(headers) })],
   ])('finds a credential in %s', async (_, create) => {
     const line = await loggedInHandler(isInstrumented, () => ({ headers: create(), params }))
@@ -235,6 +236,12 @@ describe.each([false, true])('ctx.logger (instrumented: %s)', (isInstrumented) =
     const own = { nextToken: 'page-2', params: { key: 'orders.csv' }, rows: Array.from({ length: 2000 }, (_, n) => n) }
     const columns = new Map(Object.entries({ sortKey: 0, password: 1 }))
     const line = await loggedInHandler(isInstrumented, () => ({ csv: { headers: columns, ...own } }))
+    expect(line).toMatchObject({ csv: own })
+  })
+
+  it('keeps the data beside a Set of columns whole', async () => {
+    const own = { nextToken: 'page-2', params: { key: 'orders.csv' } }
+    const line = await loggedInHandler(isInstrumented, () => ({ csv: { headers: new Set(['sort-key']), ...own } }))
     expect(line).toMatchObject({ csv: own })
   })
 
