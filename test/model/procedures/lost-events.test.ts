@@ -205,7 +205,7 @@ it.each([...FEW_SEEDS, 141])(
     const repaired = await page.next('verify', 'any')
     if (repaired.code !== 0) {
       expect(repaired.words).toContain('shipping/prepare-parcel')
-      page.says('If the dry run did not list one, do step 5 first')
+      page.says('For one that the dry run did not list, do step 5 first')
     }
 
     shop.traffic.isOn = true

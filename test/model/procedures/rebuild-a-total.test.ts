@@ -47,15 +47,18 @@ async function dryRun(shop: Shop, flags: string): Promise<string> {
 
 async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
   const page = await shop.read(SECTION)
-  page.says("stop the handler's producers, and let the queue drain")
-  await stopAndDrain(shop)
+  page.says("stop the handler's producers")
+  shop.traffic.isOn = false
+  await shop.pass(MINUTE)
 
   page.says('repeat it until it leaves out no pending event')
   const [, selected] = /(\d+) events would be replayed/.exec(await dryRun(shop, flags)) ?? []
   page.says('Check that the dry run has selected every event that the total counts')
   expect(Number(selected)).toBe(ordersOf(shop).length)
 
-  page.says('Empty the total, and repeat the command with `--force` and `--yes`')
+  page.says('Let the queue drain')
+  await stopAndDrain(shop)
+  page.says('Then empty the total, and repeat the command with `--force` and `--yes`')
   const total = emptyTotal(shop)
   await shop.type(`${REPLAY} ${flags} --force --yes`)
 
@@ -102,9 +105,9 @@ it('control: a total lacks an order that was counted, and still pending at the r
 })
 
 it.each([
-  ['counts once if the queue drains again', true, 1],
-  ['control: counts twice if it does not', false, 2],
-])('an order that the relay sends after the queue has drained %s', async (_, drainsAgain, times) => {
+  ['counts once if the queue drains after the last dry run', true, 1],
+  ['control: counts twice if it drains only before the first', false, 2],
+])('an order that the relay sends late %s', async (_, drainsLast, times) => {
   const shop = await openCounting(UNMARKED)
   const page = await shop.read(SECTION)
   await shop.deploy({ hasRelay: false, hasSweeper: false }, { orders: 0 })
@@ -116,8 +119,8 @@ it.each([
   await shop.deploy({ hasRelay: true, hasSweeper: true })
   await dryRun(shop, '')
   shop.fix()
-  page.says('If you had to repeat it, let the queue drain again')
-  if (drainsAgain) await stopAndDrain(shop)
+  page.says('3. Let the queue drain')
+  if (drainsLast) await stopAndDrain(shop)
 
   const total = emptyTotal(shop)
   await shop.type(`${REPLAY} --force --yes`)
