@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { MINUTE } from '../../support/durations.ts'
 import { kindsOf } from './harness/check.ts'
-import { FEW_SEEDS, placeInGroup, untilSent } from './harness/incidents.ts'
+import { FEW_SEEDS, idOf, placeInGroup, untilSent } from './harness/incidents.ts'
 import { openShop, type Shop } from './harness/shop.ts'
 
 /* The steps of "Rebuild a total". The total is the list of orders that `count` has added since it was emptied. */
@@ -49,7 +49,6 @@ async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
   const page = await shop.read(SECTION)
   page.says("stop the handler's producers")
   shop.traffic.isOn = false
-  await shop.pass(MINUTE)
 
   page.says('repeat it until it leaves out no pending event')
   const [, selected] = /(\d+) events would be replayed/.exec(await dryRun(shop, flags)) ?? []
@@ -58,7 +57,10 @@ async function rebuild(shop: Shop, flags = ''): Promise<() => string[]> {
 
   page.says('Let the queue drain')
   await stopAndDrain(shop)
-  page.says('Then empty the total, and repeat the command with `--force` and `--yes`')
+  page.says('Then do the dry run once more')
+  expect(await dryRun(shop, flags)).not.toMatch(/(is|are) held/)
+
+  page.says('Empty the total, and repeat the command with `--force` and `--yes`')
   const total = emptyTotal(shop)
   await shop.type(`${REPLAY} ${flags} --force --yes`)
 
@@ -126,4 +128,55 @@ it.each([
   await shop.type(`${REPLAY} --force --yes`)
   await shop.finish()
   expect(total().filter((name) => name === 'late')).toHaveLength(times)
+})
+
+/** Places the order `slow`, which waits in the queue for a retry. */
+async function placeRetrying(shop: Shop): Promise<void> {
+  shop.traffic.isOn = false
+  shop.app.failing.add('count slow')
+  await shop.place('own', 'slow')
+  await untilSent(shop)
+  shop.fix()
+}
+
+it('an order that waits for a retry counts once', async () => {
+  const shop = await openCounting(1)
+  await placeRetrying(shop)
+  const total = await rebuild(shop)
+  await shop.finish()
+  expect(total().toSorted()).toEqual(ordersOf(shop).toSorted())
+})
+
+describe('an order that becomes a dead letter while the queue drains', () => {
+  async function openHeld() {
+    const shop = await openCounting(1)
+    await placeRetrying(shop)
+    shop.app.refused.add('count slow')
+    expect(await dryRun(shop, '')).not.toMatch(/(is|are) held/)
+    await stopAndDrain(shop)
+    shop.fix()
+    return { shop, page: await shop.read(SECTION), redrive: () => shop.type(`redrive ${idOf(shop, 'slow')} --yes`) }
+  }
+
+  it('is found by the last dry run, and counts once', async () => {
+    const { shop, page, redrive } = await openHeld()
+    page.says('go back to step 1 if a group is held')
+    expect(await dryRun(shop, '')).toContain('1 group is held')
+    await redrive()
+    const total = await rebuild(shop)
+    await shop.finish()
+    expect(total().toSorted()).toEqual(ordersOf(shop).toSorted())
+  })
+
+  it('counts once if you start again after a refused replay, and twice in a total that was emptied before', async () => {
+    const { shop, page, redrive } = await openHeld()
+    const emptiedBefore = emptyTotal(shop)
+    await shop.type(`${REPLAY} --force --yes`, 2)
+    page.says('If the replay is refused, go back to step 1')
+    await redrive()
+    const total = await rebuild(shop)
+    await shop.finish()
+    expect(total().toSorted()).toEqual(ordersOf(shop).toSorted())
+    expect(emptiedBefore().toSorted()).toEqual([...ordersOf(shop), 'slow'].toSorted())
+  })
 })
