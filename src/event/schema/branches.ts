@@ -88,7 +88,25 @@ function likelyBranchesAt(input: Description, place: Place | undefined): readonl
 function branchesIn(input: Description, owners: readonly Branch[], place: Place): readonly Branch[] {
   const inOwner = (owner: Branch): readonly Branch[] =>
     combine(membersAt(input, owner, place).map((member) => branchesOf(input, member)))
-  return limited([...new Set(owners.flatMap(inOwner))])
+  const branches = [...new Set(owners.flatMap(inOwner))]
+  // Behind a `preprocess`, the schema gets another value.
+  if (isBehindPreprocess(input, place)) return limited(branches)
+  return limited(branches.flatMap((branch) => withChosen(input, branch, place.value)))
+}
+
+/** Adds the schemas that are chosen for this value, as by a `lazy` of Valibot that reads its input. */
+function withChosen(root: Description, branch: Branch, value: unknown): readonly Branch[] {
+  const choosers = branch.flatMap(({ describeFor }) => describeFor ?? [])
+  if (choosers.length === 0 || branch.some(({ isPreprocessed }) => isPreprocessed)) return [branch]
+  try {
+    const added = choosers.map((describeFor) =>
+      branchesOf(root, describeFor(value)).flatMap((inner) => withChosen(root, inner, value)),
+    )
+    return combine([[branch], ...added])
+  } catch {
+    // An earlier side of a union can have taken a value that this one does not expect.
+    return [branch]
+  }
 }
 
 function membersAt(root: Description, owner: Branch, { parent, name }: Place): Description[] {

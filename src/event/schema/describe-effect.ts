@@ -1,7 +1,7 @@
 import { type Description, describeParts } from './description.ts'
 
 /** A node of the syntax tree of Effect 4. It describes a decoded value, and `encoding` leads back to the input. */
-type Ast = {
+export type Ast = {
   readonly _tag: string
   readonly encoding?: readonly Link[] | undefined
   readonly context?: { readonly isOptional: boolean }

@@ -13,7 +13,7 @@ type Valibot = {
   readonly value?: Valibot
   readonly rest?: Valibot
   readonly options?: readonly Valibot[]
-  readonly getter?: () => Valibot
+  readonly getter?: (input?: unknown) => Valibot
   readonly literal?: unknown
   readonly default?: unknown
   readonly fallback?: unknown
@@ -41,11 +41,11 @@ export const describeValibot = (schema: object, side: Side): Description =>
   })
 
 function describeType(part: Valibot, describe: (inner: Valibot) => Description): Description {
-  const { type = '', wrapped, entries, items, item, value, rest, options = [] } = part
+  const { type = '', wrapped, entries, items, item, value, rest, options = [], getter } = part
   if (wrapped)
     return { allOf: [describe(wrapped.default === undefined ? wrapped : { ...wrapped, default: undefined })] }
-  // A getter with a parameter depends on the data.
-  if (part.getter?.length === 0 && !part.async) return { allOf: [describe(part.getter())] }
+  if (getter && !part.async)
+    return getter.length === 0 ? { allOf: [describe(getter())] } : { describeFor: (input) => describe(getter(input)) }
   if (item) return { type: 'array', items: describe(item) }
   if (items) return { type: 'array', prefixItems: items.map(describe), items: rest ? describe(rest) : false }
   if (value) return { type: 'object', additionalProperties: describe(value) }

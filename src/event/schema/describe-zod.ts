@@ -1,9 +1,9 @@
 import { isObject } from '../../base/members.ts'
 import { type Converter, type Description, describeParts, type Side, TARGET } from './description.ts'
 
-type Zod = { readonly _zod: { readonly def: Definition; readonly innerType?: Zod; readonly optin?: string } }
+export type Zod = { readonly _zod: { readonly def: Definition; readonly innerType?: Zod; readonly optin?: string } }
 /** The definitions that Zod 4 and Zod Mini document for libraries. */
-type Definition = {
+export type Definition = {
   readonly type: string
   readonly coerce?: boolean
   readonly in?: Zod

@@ -16,6 +16,8 @@ export type Description = {
   readonly $defs?: Readonly<Record<string, Description>>
   /** Returns the default as it is now. It can depend on the time, or on the current request. */
   readonly getDefault?: () => unknown
+  /** Describes the schema that is chosen for a value. */
+  readonly describeFor?: (value: unknown) => Description
   /** It may have a default, whose value its library does not show. */
   readonly hidesDefault?: boolean
   /** It accepts a missing value. */
@@ -35,11 +37,11 @@ export type Converter = Readonly<Record<Side, (options: object) => Description>>
 export const TARGET = 'draft-2020-12'
 
 /** Describes each part of a schema once, so a recursive schema gets a description that contains itself. */
-export function describeParts<Part>(
+export function describeParts<Part extends object>(
   root: Part,
   describePart: (part: Part, describe: (inner: Part) => Description) => Description,
 ): Description {
-  const known = new Map<Part, Description>()
+  const known = new WeakMap<Part, Description>()
   const describe = (part: Part): Description => {
     const found = known.get(part)
     if (found) return found

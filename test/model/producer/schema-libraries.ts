@@ -3,9 +3,12 @@ import { type Type, type } from 'arktype'
 import * as Effect from 'effect/Effect'
 import * as Schema from 'effect/Schema'
 import * as SchemaGetter from 'effect/SchemaGetter'
+import * as Effect3 from 'effect-3/Effect'
+import * as Schema3 from 'effect-3/Schema'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
+import { z as z3 } from 'zod/v3'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { CHANGES, COUNT, DEPOT, FALLBACK, type Leaf, mapValues, type Shape } from './schema-shapes.ts'
 
@@ -81,6 +84,44 @@ const ZOD: Library<z.ZodType> = {
   record: (item) => z.record(z.string(), item),
   union: (left, right) => z.union([left, right]),
   before: (inner, change) => z.preprocess(change, inner),
+  after: (inner, change) => inner.transform(change),
+}
+
+const zod3Lenient = z3.enum(['up', 'down']).optional().catch(undefined)
+const ZOD_3: Library<z3.ZodTypeAny> = {
+  leaves: {
+    text: z3.string(),
+    trimmed: z3.string().trim(),
+    date: z3.coerce.date(),
+    choice: z3.enum(['up', 'down']),
+    optional: z3.string().optional(),
+    unknown: z3.unknown(),
+    count: z3.number().default(COUNT),
+    id: z3.string().default(newId),
+    fallback: z3.number().catch(FALLBACK),
+    uuid: z3.string().uuid(),
+    cents: z3.number().default(2).transform(toCents),
+    orEmpty: z3
+      .array(z3.string())
+      .optional()
+      .transform((all) => all ?? []),
+    orNull: z3
+      .string()
+      .nullish()
+      .transform((text) => text ?? null),
+    lenient: zod3Lenient,
+    kiosk: zod3Lenient,
+    channel: z3.enum(['up', 'down', 'other']).catch('other'),
+    depot: z3.string().default(DEPOT),
+    null: z3.null(),
+    left: z3.literal('left'),
+    right: z3.literal('right'),
+  },
+  object: (fields) => z3.object(fields),
+  list: (item) => z3.array(item),
+  record: (item) => z3.record(item),
+  union: (left, right) => z3.union([left, right]),
+  before: (inner, change) => z3.preprocess(change, inner),
   after: (inner, change) => inner.transform(change),
 }
 
@@ -204,11 +245,50 @@ const EFFECT: Library<Codec> = {
   after: (inner, change) => decoding(inner, Schema.Unknown, change),
 }
 
+type Codec3 = Schema3.Schema.AnyNoContext
+const decoding3 = (from: Codec3, to: Codec3, change: Transform): Codec3 =>
+  Schema3.transform(from, to, { strict: false, decode: change, encode: (value) => value })
+const catching3 = (from: Codec3, value: unknown): Codec3 =>
+  from.annotations({ decodingFallback: () => Effect3.succeed(value) })
+const effect3Lenient = Schema3.optional(catching3(Schema3.UndefinedOr(Schema3.Literal('up', 'down')), undefined))
+const EFFECT_3: Library<Schema3.Struct.Field> = {
+  leaves: {
+    text: Schema3.String,
+    trimmed: Schema3.Trim,
+    date: Schema3.DateFromString,
+    choice: Schema3.Literal('up', 'down'),
+    optional: Schema3.optional(Schema3.String),
+    unknown: Schema3.Unknown,
+    count: Schema3.optionalWith(Schema3.Number, { default: () => COUNT }),
+    id: Schema3.optionalWith(Schema3.String, { default: newId }),
+    fallback: catching3(Schema3.Number, FALLBACK),
+    uuid: Schema3.UUID,
+    cents: decoding3(Schema3.UndefinedOr(Schema3.Number), Schema3.Unknown, (euros) => toCents(euros ?? 2)),
+    orEmpty: decoding3(Schema3.NullishOr(Schema3.Array(Schema3.String)), Schema3.Unknown, (all) => all ?? []),
+    orNull: decoding3(Schema3.NullishOr(Schema3.String), Schema3.Unknown, (text) => text ?? null),
+    lenient: effect3Lenient,
+    kiosk: effect3Lenient,
+    channel: catching3(Schema3.Literal('up', 'down', 'other'), 'other'),
+    depot: Schema3.optionalWith(Schema3.String, { default: () => DEPOT }),
+    null: Schema3.Null,
+    left: Schema3.Literal('left'),
+    right: Schema3.Literal('right'),
+  },
+  object: (fields) => Schema3.Struct(fields),
+  list: (item) => Schema3.Array(item as Codec3),
+  record: (item) => Schema3.Record({ key: Schema3.String, value: item as Codec3 }),
+  union: (left, right) => Schema3.Union(left as Codec3, right as Codec3),
+  before: (inner, change) => decoding3(Schema3.Unknown, inner as Codec3, change),
+  after: (inner, change) => decoding3(inner as Codec3, Schema3.Unknown, change),
+}
+
 export const LIBRARIES = {
   Zod: (shape) => build(ZOD, shape),
   // Zod Mini has the same definitions as Zod, but no JSON Schema.
   'Zod Mini': (shape) => mini.lazy(() => build(ZOD, shape)),
+  'Zod 3': (shape) => build(ZOD_3, shape),
   Valibot: (shape) => build(VALIBOT, shape),
   ArkType: (shape) => ark(build(ARKTYPE, shape)),
   Effect: (shape) => Schema.toStandardSchemaV1(build(EFFECT, shape)),
+  'Effect 3': (shape) => Schema3.standardSchemaV1(build(EFFECT_3, shape) as Codec3),
 } satisfies Record<string, (shape: Shape) => StandardSchema>

@@ -112,9 +112,7 @@ async function refusedShare(
     const { version, vendor, jsonSchema } = Object(schema['~standard'])
     const standard = { version, vendor, jsonSchema, validate }
     // The declarations of some libraries are properties of the schema.
-    const { _zod, ast } = Object(schema)
-    const parts = vendor === 'valibot' ? schema : { _zod, ast }
-    const stored = await storedOrRefused({ ...parts, '~standard': standard }, data)
+    const stored = await storedOrRefused(Object.create(schema, { '~standard': { value: standard } }), data)
     if (typeof stored === 'string') {
       expect(stored).not.toContain('SECRET')
       refused += 1
@@ -132,9 +130,11 @@ async function refusedShare(
 describe.each([
   ['Zod', 300],
   ['Zod Mini', 300],
+  ['Zod 3', 300],
   ['Valibot', 300],
   ['ArkType', 40],
   ['Effect', 300],
+  ['Effect 3', 300],
 ] as const)('with %s', (library, count) => {
   const build = LIBRARIES[library]
 
@@ -162,7 +162,7 @@ describe.each([
   it('a union stores no secret that one side fills in, whatever the other declares', async () => {
     const share = await refusedShare(build, EVERYDAY, count, filledUnions(EVERYDAY))
     // ArkType has no fallbacks, and Effect does not show them.
-    if (library !== 'ArkType' && library !== 'Effect') expect(share).toBeLessThan(0.01)
+    if (library !== 'ArkType' && !library.startsWith('Effect')) expect(share).toBeLessThan(0.01)
   })
 
   it.runIf(library.startsWith('Zod') || library === 'Valibot')(
