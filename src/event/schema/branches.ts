@@ -34,15 +34,17 @@ export const isBehindPreprocess = (input: Description, { parent }: Place): boole
   parent !== undefined && choiceAt(input, parent).isPreprocessed
 
 /** Returns all that any branch says about a place, under any spelling of its names. */
-export function descriptionsLike(root: Description, { parent, name }: Place): Description[] {
-  if (parent === undefined) return partsOf(root, root)
+export function descriptionsLike(root: Description, { parent, name, value }: Place): Description[] {
+  const allIn = (member: Description): Description[] =>
+    branchesOf(root, member).flatMap((branch) => withChosen(root, branch, value).flat())
+  if (parent === undefined) return allIn(root)
   const letters = lettersOf(name)
   const membersOf = ({ items, properties = {} }: Description): Description[] => {
     if (Array.isArray(parent.value)) return isObject(items) ? [items] : []
     return Object.entries(properties).flatMap(([other, member]) => (lettersOf(other) === letters ? member : []))
   }
   const members = new Set(descriptionsLike(root, parent).flatMap(membersOf))
-  return [...members].flatMap((member) => partsOf(root, member))
+  return [...members].flatMap(allIn)
 }
 
 /** Whether a side of this union can accept a missing value, and leave it without a default. */

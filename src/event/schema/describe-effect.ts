@@ -11,6 +11,7 @@ export type Ast = {
   readonly rest?: readonly Ast[]
   readonly types?: readonly Ast[]
   readonly literal?: unknown
+  readonly enums?: readonly (readonly [string, unknown])[]
   readonly thunk?: () => Ast
 }
 type Link = { readonly to: Ast; readonly transformation: { readonly decode: { readonly _tag?: string } } }
@@ -36,6 +37,8 @@ export function describeEffect(root: Ast): Description {
 function describeType(ast: Ast, describe: (inner: Ast) => Description): Description {
   const { _tag, propertySignatures: fields = [], indexSignatures: [index] = [], elements = [], rest: [item] = [] } = ast
   if (ast.thunk) return { allOf: [describe(ast.thunk())] }
+  if (ast.enums) return { enum: ast.enums.map(([, value]) => value) }
+  if (ast.types?.every(isPlainLiteral)) return { enum: ast.types.map(({ literal }) => literal) }
   if (ast.types) return { anyOf: ast.types.map(describe) }
   if (_tag === 'Arrays')
     return { type: 'array', prefixItems: elements.map(describe), items: item ? describe(item) : false }
@@ -65,6 +68,8 @@ function defaultsIn({ propertySignatures = [], rest: [item] = [], types = [] }: 
     allOf: types.map(describe),
   }
 }
+
+const isPlainLiteral = ({ _tag, encoding }: Ast): boolean => _tag === 'Literal' && !encoding
 
 const suppliesValue = ({ encoding = [] }: Ast): boolean =>
   encoding.some(

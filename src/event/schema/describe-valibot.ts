@@ -1,3 +1,4 @@
+import { isObject } from '../../base/members.ts'
 import { type Description, describeParts, type Side } from './description.ts'
 
 /** The public properties of Valibot's schemas. A pipe also has those of its first step. */
@@ -45,7 +46,9 @@ function describeType(part: Valibot, describe: (inner: Valibot) => Description):
   if (wrapped)
     return { allOf: [describe(wrapped.default === undefined ? wrapped : { ...wrapped, default: undefined })] }
   if (getter && !part.async)
-    return getter.length === 0 ? { allOf: [describe(getter())] } : { describeFor: (input) => describe(getter(input)) }
+    return getter.length === 0
+      ? { allOf: [describe(getter())] }
+      : { describeFor: oncePerObject((input) => describe(getter(input))) }
   if (item) return { type: 'array', items: describe(item) }
   if (items) return { type: 'array', prefixItems: items.map(describe), items: rest ? describe(rest) : false }
   if (value) return { type: 'object', additionalProperties: describe(value) }
@@ -64,6 +67,12 @@ function describeType(part: Valibot, describe: (inner: Valibot) => Description):
   if (type === 'literal') return { const: part.literal }
   if (type === 'picklist') return { enum: options }
   return ['string', 'number', 'boolean', 'null'].includes(type) ? { type } : {}
+}
+
+/** A getter can build new schemas in each call. The branches of a recursive union would then multiply at each level. */
+function oncePerObject(describeFor: (input: unknown) => Description): (input: unknown) => Description {
+  const known = new WeakMap<object, Description>()
+  return (input) => (isObject(input) ? known.getOrInsertComputed(input, describeFor) : describeFor(input))
 }
 
 const isOptional = ({ type = '' }: Valibot): boolean => OPTIONAL.includes(type)

@@ -3,6 +3,7 @@ import type { Ast } from './describe-effect.ts'
 /** A node of the syntax tree of Effect 3. */
 type Ast3 = {
   readonly _tag: string
+  readonly annotations: object
   readonly from?: Ast3
   readonly to?: Ast3
   readonly transformation?: { readonly propertySignatureTransformations?: readonly Step[] }
@@ -12,6 +13,7 @@ type Ast3 = {
   readonly rest?: readonly Member[]
   readonly types?: readonly Ast3[]
   readonly literal?: unknown
+  readonly enums?: Ast['enums']
   readonly f?: () => Ast3
 }
 type Member = { readonly type: Ast3 }
@@ -19,6 +21,8 @@ type Field = Member & { readonly name: string; readonly isOptional: boolean }
 /** Renames a field of a struct, or decides what happens if it is missing. */
 type Step = { readonly from: string; readonly to: string }
 type Convert = (inner: Ast3) => Ast
+
+const FALLBACK = Symbol.for('effect/annotation/DecodingFallback')
 
 /** Gives a syntax tree of Effect 3 the form of Effect 4. */
 export function fromEffect3(root: object): Ast {
@@ -28,15 +32,19 @@ export function fromEffect3(root: object): Ast {
 }
 
 function nodeOf(ast: Ast3, convert: Convert): Ast {
-  const { _tag, from, to, transformation, elements, rest = [], types, literal, f } = ast
+  const { _tag, from, to, transformation, elements, rest = [], types, literal, enums, f } = ast
   const steps = transformation?.propertySignatureTransformations
   if (from?.propertySignatures && to && steps) return structOf(from, convert, namesWithDefaults(to, steps))
+  // Behind a step that takes any value, only the last step is described. This keeps the steps of `to` together.
+  if (from && to && /^(Unknown|Any)Keyword$/.test(from._tag) && convert(to).encoding)
+    return decoding(convert(from), { _tag: 'Suspend', thunk: () => convert(to) }, 'Transform')
   if (from) return to ? decoding(convert(from), convert(to), 'Transform') : convert(from)
   if (ast.propertySignatures) return structOf(ast, convert, [])
 
   const typeOf = ({ type }: Member): Ast => convert(type)
   if (elements) return { _tag: 'Arrays', elements: elements.map(typeOf), rest: rest.map(typeOf) }
   if (types) return { _tag, types: types.map(convert) }
+  if (enums) return { _tag, enums }
   if (f) return { _tag, thunk: () => convert(f()) }
   return { _tag: _tag.replace(/Keyword$/, ''), literal }
 }
@@ -55,7 +63,8 @@ function structOf(
   return {
     _tag: 'Objects',
     propertySignatures: propertySignatures.map(({ name, type, isOptional }) => {
-      const field = { ...convert(type), context: { isOptional } }
+      // A field with a fallback rejects nothing, so it rules out no branch of a union.
+      const field = { ...convert(type), context: { isOptional: isOptional || FALLBACK in type.annotations } }
       return { name, type: isOptional && withDefaults.includes(name) ? decoding(field, field, 'Default') : field }
     }),
     indexSignatures: indexSignatures.map(({ type }) => ({ type: convert(type) })),

@@ -54,6 +54,9 @@ function definitionOf(def: Definition3, convert: (inner: Zod3) => Zod): Definiti
   if (def.in && def.out) return { type: 'pipe', in: convert(def.in), out: convert(def.out) }
   if (type === 'array' && def.type) return { type, element: convert(def.type) }
 
+  // Unlike in Zod 4, `optional` skips a default inside it, as after `partial`.
+  if (type === 'optional' && innerType?._def.defaultValue && innerType._def.innerType)
+    return { type, innerType: convert(innerType._def.innerType) }
   if (innerType && defaultValue) {
     const wrapper = { type, innerType: convert(innerType) }
     return Object.defineProperty(wrapper, 'defaultValue', { get: () => defaultValue() })

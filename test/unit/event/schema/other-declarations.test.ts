@@ -1,4 +1,8 @@
 import { randomUUID } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import * as Effect from 'effect-3/Effect'
 import * as Schema from 'effect-3/Schema'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
@@ -54,9 +58,37 @@ describe('Zod 3', () => {
         .transform(fill)
         .pipe(z.object({ token: z.string() })),
     ],
+    [
+      'a default that `partial` skips',
+      z
+        .object({ token: z.string().default('none') })
+        .partial()
+        .transform(fill),
+    ],
     ['an empty default', z.object({ token: z.string().default('') }).transform(fill)],
   ])('stores no secret, with %s', async (_, schema) => {
     expect(await storedOrRefused(schema, {})).toEqual({})
+  })
+
+  it('stores no secret of a branch that takes the data after a preprocess or a coercion', async () => {
+    const moved = z.preprocess(
+      (all) => ({ ...Object(all), kind: Object(all).kind === 'b' ? 'a' : '' }),
+      z.union([filling, other]),
+    )
+    expect(await storedOrRefused(moved, B)).toEqual(B)
+
+    const coercing = z.object({ kind: z.string(), isTest: z.coerce.boolean(), token: z.string().optional() })
+    expect(await storedOrRefused(z.union([coercing.transform(fill), other]), B)).not.toHaveProperty('token')
+  })
+
+  it.each([
+    ['a literal', z.literal('a')],
+    ['an enum', z.enum(['a', 'c'])],
+    ['a native enum', z.nativeEnum({ A: 'a' })],
+  ])('finds the branch with a fallback by %s', async (_, kind) => {
+    const lenient = z.object({ kind: z.literal('b'), seats: z.number().optional().catch(undefined) })
+    const schema = z.discriminatedUnion('kind', [z.object({ kind, seats: z.number() }), lenient])
+    expect(await storedOrRefused(schema, { ...B, seats: 'many' })).toEqual({ ...B, seats: 'many' })
   })
 
   it('stores a generated default, and the defaults inside a default', async () => {
@@ -106,11 +138,41 @@ describe('Effect 3', () => {
     expect(await storedOrRefused(schema, {})).toEqual({ depot: 'none' })
   })
 
+  const orWeb = { decodingFallback: () => Effect.succeed('web' as const) }
+
+  it.each<[string, Schema.Struct.Fields]>([
+    ['an exact optional field', { note: Schema.optionalWith(Schema.String, { exact: true }) }],
+    ['a field with a fallback', { channel: Schema.Literal('web', 'app').annotations(orWeb) }],
+  ])('stores no secret of a branch that takes the data without %s', async (_, fields) => {
+    const first = Schema.Struct({ ...fields, kind: Schema.String, token: Schema.optional(Schema.String) })
+    const schema = standard(Schema.Union(decoding(first as Part, filled, fill), other))
+    expect(await storedOrRefused(schema, B)).toEqual(B)
+  })
+
   class Card extends Schema.Class<Card>('Card')({ kind: Schema.String, token: none }) {}
+  const beside = (kind: Part) => Schema.Union(Schema.Struct({ kind }), other)
   const lax = Schema.Struct({ kind: Schema.String, token: Schema.optional(Schema.String) })
 
   it.each<[string, Part]>([
     ['a class', Card],
+    [
+      'a struct between two transforms',
+      decoding(
+        Schema.Unknown,
+        decoding(other, filled, (all) => all),
+        (all) => all,
+      ),
+    ],
+    ['a union with several literals as a discriminator', beside(Schema.Literal('a', 'c'))],
+    ['a union with an enum as a discriminator', beside(Schema.Enums({ A: 'a' }))],
+    [
+      'a middle step',
+      decoding(
+        lax,
+        decoding(other, filled, (all) => all),
+        (all) => all,
+      ),
+    ],
     ['a later step', Schema.compose(lax, other, { strict: false })],
   ])('stores the default of %s', async (_, schema) => {
     expect(await storedOrRefused(standard(schema), B)).toEqual(DEFAULTED)
@@ -132,11 +194,50 @@ describe("Valibot's `lazy` that reads its input", () => {
     ['a recursive schema', () => tree, (data) => [[data]]],
   ])
 
+  it('stores the default of a later step in the pipe that it chooses', async () => {
+    const piped = v.pipe(v.object({ kind: v.literal('b'), token: v.optional(v.string()) }), other)
+    const choice = v.lazy((input) => (Object(input).kind === 'a' ? filling : piped))
+    expect(await storedOrRefused(choice, B)).toEqual(DEFAULTED)
+    expect(await storedOrRefused(v.object({ card: choice }), { card: B })).toEqual({ card: DEFAULTED })
+  })
+
+  it('does not multiply the branches of a recursive union that it builds in each call', async () => {
+    let calls = 0
+    const chain: v.GenericSchema = v.lazy((_input) => {
+      calls += 1
+      return v.union([v.object({ ...other.entries, next: v.optional(chain) }), v.object({ next: v.optional(chain) })])
+    })
+    const chainOf = (link: object, length: number): object =>
+      length > 1 ? { ...link, next: chainOf(link, length - 1) } : link
+    expect(await storedOrRefused(chain, chainOf(B, 12))).toEqual(chainOf(DEFAULTED, 12))
+    expect(calls).toBeLessThan(200)
+  })
+
   it('stores a default if a preprocess has changed the choice', async () => {
     const lower = v.transform((all) => ({ ...Object(all), kind: Object(all).kind?.toLowerCase() }))
     const choice = v.lazy((input) => (Object(input).kind === 'b' ? other : filling))
     const schema = v.pipe(v.any(), lower, choice)
     expect(await storedOrRefused(schema, { kind: 'B' })).toEqual({ kind: 'B', token: 'none' })
+
+    const lowerCard = v.transform((all) => ({ card: lower.operation(Object(all).card) }))
+    const around = v.pipe(v.any(), lowerCard, v.object({ card: choice }))
+    expect(await storedOrRefused(around, { card: { kind: 'B' } })).toEqual({ card: { kind: 'B', token: 'none' } })
+  })
+
+  it('keeps no schema that it has built for a write', async () => {
+    const built: WeakRef<object>[] = []
+    const schema = v.lazy((_input) => {
+      const fresh = v.object(other.entries)
+      built.push(new WeakRef(fresh))
+      return fresh
+    })
+    expect(await storedOrRefused(schema, B)).toEqual(DEFAULTED)
+
+    await setImmediate()
+    setFlagsFromString('--expose-gc')
+    runInNewContext('gc')()
+    expect(built.filter((one) => one.deref())).toEqual([])
+    expect(await storedOrRefused(schema, B)).toEqual(DEFAULTED)
   })
 
   it('stores a default if it would throw for a value that an earlier side of a union takes', async () => {
