@@ -26,10 +26,15 @@ export function describeEffect(root: Ast): Description {
     const input = ast.encoding?.at(-1)?.to
     if (input === undefined) return describeType(ast, describe)
     const supplied = suppliesValue(ast) && { hidesDefault: true }
-    if (UNCHECKED.includes(input._tag)) return { ...describeType(ast, describe), ...supplied, isPreprocessed: true }
+    const links = ast.encoding?.slice(0, -1) ?? []
+    if (UNCHECKED.includes(input._tag)) {
+      // The data is first checked by the next step.
+      const next = links.length > 0 ? { allOf: [describe({ ...ast, encoding: links })] } : describeType(ast, describe)
+      return { ...next, ...supplied, isPreprocessed: true }
+    }
 
     // A later step can have defaults too, as after `encodeKeys`.
-    const later = [ast, ...(ast.encoding ?? []).slice(0, -1).map(({ to }) => to)].map((step) => defaultsIn(step))
+    const later = [ast, ...links.map(({ to }) => to)].map((step) => defaultsIn(step))
     return { allOf: [describe(input), ...later], ...supplied }
   })
 }

@@ -35,9 +35,6 @@ function nodeOf(ast: Ast3, convert: Convert): Ast {
   const { _tag, from, to, transformation, elements, rest = [], types, literal, enums, f } = ast
   const steps = transformation?.propertySignatureTransformations
   if (from?.propertySignatures && to && steps) return structOf(from, convert, namesWithDefaults(to, steps))
-  // Behind a step that takes any value, only the last step is described. This keeps the steps of `to` together.
-  if (from && to && /^(Unknown|Any)Keyword$/.test(from._tag) && convert(to).encoding)
-    return decoding(convert(from), { _tag: 'Suspend', thunk: () => convert(to) }, 'Transform')
   if (from) return to ? decoding(convert(from), convert(to), 'Transform') : convert(from)
   if (ast.propertySignatures) return structOf(ast, convert, [])
 

@@ -154,6 +154,13 @@ describe('a secret that a transform fills in', () => {
     })
   })
 
+  it('is told from a default between two transforms of Effect', async () => {
+    const copy = { ...Object(effectFill), decode: SchemaGetter.transform((all) => structuredClone(all)) } as never
+    const card = effectOther.pipe(Schema.decodeTo(Schema.Struct({ kind: Schema.String, token: Schema.String }), copy))
+    const schema = Schema.toStandardSchemaV1(Schema.Any.pipe(Schema.decodeTo(card, copy)))
+    expect(await storedOrRefused(schema, { kind: 'b' })).toEqual({ kind: 'b', token: 'none' })
+  })
+
   it('is told from the values of an async default', async () => {
     const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
     expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })

@@ -8,6 +8,7 @@ import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod/v3'
 import type { StandardSchema } from '../../../../src/event/define-event.ts'
+import { describe as describeSchema } from '../../../../src/event/schema/describe.ts'
 import { storedOrRefused } from '../../../support/setups/stored-event.ts'
 
 const fill = (all: unknown) => ({ ...Object(all), token: Object(all).token || 'SECRET' })
@@ -91,6 +92,11 @@ describe('Zod 3', () => {
     expect(await storedOrRefused(schema, { ...B, seats: 'many' })).toEqual({ ...B, seats: 'many' })
   })
 
+  it('declares nothing about the output of a transform, which can drop a name', () => {
+    expect(JSON.stringify(describeSchema(other).output)).toContain('token')
+    expect(JSON.stringify(describeSchema(other.transform(fill)).output)).not.toContain('token')
+  })
+
   it('stores a generated default, and the defaults inside a default', async () => {
     const limits = z.object({ day: z.number().default(5) }).default({})
     const stored = await storedOrRefused(z.object({ id: z.string().default(randomUUID), limits }), {})
@@ -136,6 +142,14 @@ describe('Effect 3', () => {
     const token = Schema.optionalWith(Schema.String, { nullable: true })
     const schema = standard(decoding(Schema.Struct({ token, depot: none }), Schema.Any, fill))
     expect(await storedOrRefused(schema, {})).toEqual({ depot: 'none' })
+  })
+
+  it('tells a default from a secret by the name that the input has', async () => {
+    const renamedBack = (field: Schema.Struct.Field) =>
+      standard(decoding(Schema.Struct({ token: field }) as never, Schema.Any, (all) => ({ key: fill(all).token })))
+    const lacking = Schema.propertySignature(Schema.UndefinedOr(Schema.String))
+    expect(await storedOrRefused(renamedBack(none.pipe(Schema.fromKey('key'))), {})).toEqual({ key: 'none' })
+    expect(await storedOrRefused(renamedBack(lacking.pipe(Schema.fromKey('key'))), {})).toEqual({})
   })
 
   const orWeb = { decodingFallback: () => Effect.succeed('web' as const) }
