@@ -28,8 +28,9 @@ export function describeEffect(root: Ast): Description {
     const supplied = suppliesValue(ast) && { hidesDefault: true }
     const links = ast.encoding?.slice(0, -1) ?? []
     if (UNCHECKED.includes(input._tag)) {
-      // The data is first checked by the next step.
-      const next = links.length > 0 ? { allOf: [describe({ ...ast, encoding: links })] } : describeType(ast, describe)
+      // The next step checks the data first, but it can be one that declares nothing, such as a JSON string.
+      const last = describeType(ast, describe)
+      const next = links.length > 0 ? { allOf: [describe({ ...ast, encoding: links }), last] } : last
       return { ...next, ...supplied, isPreprocessed: true }
     }
 
@@ -62,16 +63,20 @@ function describeType(ast: Ast, describe: (inner: Ast) => Description): Descript
 }
 
 /** Describes only where the members of a step can have a default. */
-function defaultsIn({ propertySignatures = [], rest: [item] = [], types = [] }: Ast): Description {
-  const describe = (member: Ast): Description => ({
-    ...defaultsIn(member),
-    ...(suppliesValue(member) && { hidesDefault: true }),
+function defaultsIn(step: Ast): Description {
+  return describeParts<Ast>({ ...step, encoding: undefined }, (ast, describe) => {
+    const { propertySignatures = [], indexSignatures: [index] = [], elements = [], rest: [item] = [] } = ast
+    const { types = [], encoding = [], thunk } = ast
+    return {
+      properties: Object.fromEntries(propertySignatures.map(({ name, type }) => [name, describe(type)])),
+      additionalProperties: index ? describe(index.type) : false,
+      prefixItems: elements.map(describe),
+      items: item ? describe(item) : false,
+      // The fields of a class are in its encoding.
+      allOf: [...types, ...encoding.map(({ to }) => to), ...(thunk ? [thunk()] : [])].map(describe),
+      ...(suppliesValue(ast) && { hidesDefault: true }),
+    }
   })
-  return {
-    properties: Object.fromEntries(propertySignatures.map(({ name, type }) => [name, describe(type)])),
-    items: item ? describe(item) : false,
-    allOf: types.map(describe),
-  }
 }
 
 const isPlainLiteral = ({ _tag, encoding }: Ast): boolean => _tag === 'Literal' && !encoding

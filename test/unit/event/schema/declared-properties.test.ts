@@ -161,6 +161,13 @@ describe('a secret that a transform fills in', () => {
     expect(await storedOrRefused(schema, { kind: 'b' })).toEqual({ kind: 'b', token: 'none' })
   })
 
+  it('is not stored if Effect parses it from a JSON string after filling it in', async () => {
+    const cards = Schema.fromJsonString(Schema.Tuple([Schema.Struct({ kind: Schema.String, token: Schema.String })]))
+    const decode = SchemaGetter.transform((all: Properties[]) => JSON.stringify(all.map(fill)))
+    const schema = Schema.Any.pipe(Schema.decodeTo(cards, { ...Object(effectFill), decode } as never))
+    expect(await storedOrRefused(Schema.toStandardSchemaV1(schema), [{ kind: 'b' }])).toEqual([{ kind: 'b' }])
+  })
+
   it('is told from the values of an async default', async () => {
     const limits = v.optionalAsync(v.object({ day: v.number() }), async () => ({ day: 5 }))
     expect(await storedOrRefused(v.objectAsync({ limits }), {})).toEqual({ limits: { day: 5 } })

@@ -191,6 +191,16 @@ describe('Effect 3', () => {
   ])('stores the default of %s', async (_, schema) => {
     expect(await storedOrRefused(standard(schema), B)).toEqual(DEFAULTED)
   })
+
+  it.each<[string, (part: Part) => Part, Part, (data: object) => unknown]>([
+    ['a record', (part) => Schema.Record({ key: Schema.String, value: part }), other, (ada) => ({ ada })],
+    ['a tuple', (part) => Schema.Tuple(part), other, (data) => [data]],
+    ['a suspended schema', (part) => Schema.suspend(() => part), other, itself],
+    ['a class in a list', (part) => Schema.Array(part), Card, (data) => [data]],
+  ])('stores the default that a later step has in %s', async (_, around, later, wrap) => {
+    const schema = standard(decoding(around(lax), around(later), (all) => all))
+    expect(await storedOrRefused(schema, wrap(B))).toEqual(wrap(DEFAULTED))
+  })
 })
 
 describe("Valibot's `lazy` that reads its input", () => {
