@@ -28,14 +28,13 @@ export function describeEffect(root: Ast): Description {
     const supplied = suppliesValue(ast) && { hidesDefault: true }
     const links = ast.encoding?.slice(0, -1) ?? []
     if (UNCHECKED.includes(input._tag)) {
-      // The next step checks the data first, but it can be one that declares nothing, such as a JSON string.
-      const last = describeType(ast, describe)
-      const next = links.length > 0 ? { allOf: [describe({ ...ast, encoding: links }), last] } : last
+      // The data is first checked by the next step.
+      const next = links.length > 0 ? { allOf: [describe({ ...ast, encoding: links })] } : describeType(ast, describe)
       return { ...next, ...supplied, isPreprocessed: true }
     }
 
     // A later step can have defaults too, as after `encodeKeys`.
-    const later = [ast, ...links.map(({ to }) => to)].map((step) => defaultsIn(step))
+    const later = [{ ...ast, encoding: undefined }, ...links.map(({ to }) => to)].map((step) => defaultsIn(step))
     return { allOf: [describe(input), ...later], ...supplied }
   })
 }
@@ -64,7 +63,7 @@ function describeType(ast: Ast, describe: (inner: Ast) => Description): Descript
 
 /** Describes only where the members of a step can have a default. */
 function defaultsIn(step: Ast): Description {
-  return describeParts<Ast>({ ...step, encoding: undefined }, (ast, describe) => {
+  return describeParts(step, (ast, describe) => {
     const { propertySignatures = [], indexSignatures: [index] = [], elements = [], rest: [item] = [] } = ast
     const { types = [], encoding = [], thunk } = ast
     return {

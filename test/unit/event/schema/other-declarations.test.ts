@@ -187,6 +187,7 @@ describe('Effect 3', () => {
         (all) => all,
       ),
     ],
+    ['a class in a middle step', decoding(lax, decoding(Card, filled, itself as never), itself as never)],
     ['a later step', Schema.compose(lax, other, { strict: false })],
   ])('stores the default of %s', async (_, schema) => {
     expect(await storedOrRefused(standard(schema), B)).toEqual(DEFAULTED)
